@@ -8,7 +8,7 @@ package broker
 //
 // Under overload, requests are served in this order:
 //
-//	                                               frames                       disk (log/flow.go)
+//	                                               frames                       disk (log/internal/flow/flow.go)
 //	heartbeats, commits, fetches, replication      all of a reserve             the priority queue
 //	Produce requests smaller than the flood's      part of half of the reserve  part of an allowance
 //	other requests                                 wait, by principal           wait, in order of arrival

@@ -38,7 +38,7 @@ type TombstoneLimiter interface {
 // CleanedEnd returns the first offset in [from, upTo] that compaction by key has not cleaned.
 func (l *Log) CleanedEnd(from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	end := from
-	err := l.e.index.runs(l.id, from, upTo, func(r *stored.Run) (bool, error) {
+	err := l.e.index.Runs(l.id, from, upTo, func(r *stored.Run) (bool, error) {
 		if r.Cleaned {
 			end = min(r.Last+1, upTo)
 		}

@@ -163,7 +163,7 @@ func (d *dirtyPart) scan(limit offset, visit func(*stored.Run) (bool, error)) er
 	l.mu.Unlock()
 	usable := !d.exact && last.bytes > 0 && last.bound <= limit && last.incarnation == d.incarnation && last.truncations == d.truncations
 	resumes := false
-	err := l.e.index.runs(l.id, d.start, limit, func(r *stored.Run) (bool, error) {
+	err := l.e.index.Runs(l.id, d.start, limit, func(r *stored.Run) (bool, error) {
 		resumes = usable && d.dirty == 0 && !r.Cleaned && r.Base == last.from
 		if resumes {
 			return false, nil
@@ -174,7 +174,7 @@ func (d *dirtyPart) scan(limit offset, visit func(*stored.Run) (bool, error)) er
 		d.from = last.from
 		d.bound = last.bound
 		d.dirty = last.bytes
-		err = l.e.index.runs(l.id, d.bound, limit, visit)
+		err = l.e.index.Runs(l.id, d.bound, limit, visit)
 	}
 	if err == nil && (d.dirty > 0 || last.bytes > 0) {
 		l.mu.Lock()
@@ -189,7 +189,7 @@ func (d *dirtyPart) add(r *stored.Run, bound offset) error {
 	bytes := r.Bytes
 	if r.Base < d.bound || r.Last >= bound {
 		bytes = 0
-		err := d.l.e.index.entries(d.l.id, max(r.Base, d.bound), bound, func(e *stored.Entry) (bool, error) {
+		err := d.l.e.index.Entries(d.l.id, max(r.Base, d.bound), bound, func(e *stored.Entry) (bool, error) {
 			bytes += int64(e.Length)
 			return true, nil
 		})
@@ -234,7 +234,7 @@ func (d *dirtyPart) exceedsMaxLag(now time.Time) (late bool, err error) {
 		return false, nil
 	}
 	e, from := d.l.e, max(d.from, d.start)
-	err = e.index.entries(d.l.id, from, d.bound, func(first *stored.Entry) (bool, error) {
+	err = e.index.Entries(d.l.id, from, d.bound, func(first *stored.Entry) (bool, error) {
 		if first.MaxTime < limit {
 			late = first.MaxTime >= 0
 			return false, nil

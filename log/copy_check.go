@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sort"
 
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -95,7 +96,7 @@ func (c *logCopy) add(m *copyTask) {
 // its tail only if no later source is left. The job must have handled at least the bytes that remain, and may have
 // skipped batches as deleted only below the log start offset that the index has.
 func (c *logCopy) check(e *Engine) error {
-	start, err := e.index.logStart(c.log)
+	start, err := e.index.LogStart(c.log)
 	if err != nil {
 		return e.handleIndexError(err)
 	}
@@ -125,10 +126,10 @@ func (c *logCopy) check(e *Engine) error {
 
 // currentRuns returns the part of each source that is still in the index. It fails if the copy would replace any other
 // run.
-func (c *logCopy) currentRuns(x *index) (map[*source]stored.Run, error) {
+func (c *logCopy) currentRuns(x *index.Index) (map[*source]stored.Run, error) {
 	current := map[*source]stored.Run{}
 	for _, m := range c.tasks {
-		err := x.runs(c.log, m.first, m.last+1, func(r *stored.Run) (bool, error) {
+		err := x.Runs(c.log, m.first, m.last+1, func(r *stored.Run) (bool, error) {
 			s := findSource(c.sources, r.File, r.Base, r.Last)
 			if s == nil && r.SourceWAL > m.SourceWAL {
 				return true, nil // written after a truncation; the commit keeps it

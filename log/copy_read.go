@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -56,7 +57,7 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 		if j.kind != catalog.JobClean { // the cleaner has set it
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
-			start, err := j.e.index.logStart(m.log)
+			start, err := j.e.index.LogStart(m.log)
 			if err != nil {
 				return j.e.handleIndexError(err)
 			}
@@ -64,9 +65,9 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 			from = m.first
 		}
 		var failed error
-		err := j.e.index.entries(m.log, from, m.last+1, func(e *stored.Entry) (bool, error) {
+		err := j.e.index.Entries(m.log, from, m.last+1, func(e *stored.Entry) (bool, error) {
 			failed = j.addEntry(m, e, each)
-			if len(w.frames)%entriesPerYield == 0 {
+			if len(w.frames)%index.EntriesPerYield == 0 {
 				j.worker.Yield()
 			}
 			return failed == nil, nil
@@ -90,7 +91,7 @@ func (j *job) addEntry(m *copyTask, e *stored.Entry, each batchFunc) error {
 	if s == nil {
 		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.Base, e.Last, e.File)
 	}
-	if e.Last < m.skipBelow { // a large deletion has left the entry (index_removal.go)
+	if e.Last < m.skipBelow { // a large deletion has left the entry (internal/index/removal.go)
 		s.handled += int64(e.Length)
 		s.deletedBelow = e.Last + 1
 		return nil

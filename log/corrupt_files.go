@@ -59,10 +59,10 @@ func (e *Engine) waitingForHoles(files map[uint32]*catalog.File) map[uint32]bool
 	if len(logs) == 0 {
 		return nil
 	}
-	runs, _ := e.index.runsIn(files) // after an error the files are reported
+	runs, _ := e.index.RunsIn(files) // after an error the files are reported
 	waiting := map[uint32]bool{}
 	for i := range runs {
-		if l, ok := logs[runs[i].log]; ok && !l.movable(&runs[i]) {
+		if l, ok := logs[runs[i].Log]; ok && !l.movable(&runs[i]) {
 			waiting[runs[i].File] = true
 		}
 	}
@@ -96,7 +96,7 @@ func (s *sealer) setCorrupt(id uint32, corrupt bool) error {
 		s.catalog.Modify([]uint32{id}, func(f *catalog.File) { f.Corrupt = corrupt })
 		s.mu.Unlock()
 		b := s.newChange()
-		if b.info(id) == nil {
+		if b.Info(id) == nil {
 			return nil
 		}
 		return b.commit()

@@ -166,7 +166,7 @@ func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 				mustRewrite(t, e)
 			}
 			want := contents(t, e)
-			last, _, err := e.index.before(cut, 20)
+			last, _, err := e.index.Before(cut, 20)
 			must(t, err)
 			closeEngine(t, e)
 			path := e.filePath(kind, last.File)

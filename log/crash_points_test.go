@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 var (
@@ -537,7 +538,7 @@ func (r *crashTrial) check(i int, p crashPoint, counts *crashCounts) {
 		}
 	}
 	if rng.IntN(3) == 0 {
-		if err := w.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+		if err := w.mem.RemoveAll(filepath.Join(testDir, index.DirName)); err != nil {
 			t.Fatal(err)
 		}
 		place += ", index lost"

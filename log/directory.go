@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -165,7 +166,7 @@ func newDirectoryID(r env.Rand) (id [16]byte) {
 // mustBeNew rejects a directory that has files but no meta.properties. With a new directory ID all their checksums
 // would be wrong, and recovery would remove them.
 func (d *Directory) mustBeNew() error {
-	for _, sub := range []string{walDir, indexDir, linkedDir} {
+	for _, sub := range []string{walDir, index.DirName, linkedDir} {
 		names, err := d.env.FS.List(filepath.Join(d.path, sub))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

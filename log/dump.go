@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -294,21 +295,21 @@ type IndexKey struct {
 // DumpIndex reads at most limit keys (0: all) from the index of a data directory that no broker is using. It modifies
 // nothing.
 func DumpIndex(fs env.FS, dir string, limit int) ([]IndexKey, error) {
-	if _, err := fs.List(filepath.Join(dir, indexDir)); err != nil {
+	if _, err := fs.List(filepath.Join(dir, index.DirName)); err != nil {
 		return nil, err
 	}
 	lock, err := lockDir(fs, dir)
 	if err != nil {
 		return nil, err
 	}
-	x, err := inspectIndex(fs, dir)
+	x, err := index.Inspect(fs, dir)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	keys := []IndexKey{}
-	err = x.dump(func(k dumpedKey) bool {
+	err = x.Dump(func(k index.DumpedKey) bool {
 		keys = append(keys, IndexKey(k))
 		return limit == 0 || len(keys) < limit
 	})
-	return keys, errors.Join(err, x.close(), lock.Close())
+	return keys, errors.Join(err, x.Close(), lock.Close())
 }

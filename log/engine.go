@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/flow"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // Engine is the storage engine of one data directory. It has ten goroutines, whatever the number of logs: the writer
@@ -35,7 +36,7 @@ type Engine struct {
 	fs          env.FS
 	dir         string
 	files       *fileTable
-	index       *index
+	index       *index.Index
 	queue       *queue
 	flow        flow.Control
 	write       writer
@@ -57,7 +58,7 @@ type Engine struct {
 
 	highWatermarks  highWatermarkQueue
 	indexCorruption indexCorruption
-	tables          indexTables
+	tables          index.Tables
 	failedChecks    failedChecks
 	unreadable      unreadableBlocks    // see replay_unreadable.go
 	provisional     *provisionalEntries // nil except during the replay of a rebuild; see replay_erased.go
@@ -109,7 +110,7 @@ func (o *Options) setDefaults() error {
 	o.ExpiryDelay = max(o.ExpiryDelay, 0)
 	setDefault(&o.QuarantineTime, QuarantineTime)
 	setDefault(&o.CopyBufferBytes, DefaultCopyBuffer)
-	o.indexLimits = cmp.Or(o.indexLimits, defaultIndexLimits)
+	o.indexLimits = cmp.Or(o.indexLimits, index.DefaultLimits)
 	if o.WALIO == WALDirect {
 		setDefault(&o.RecentBytes, MinAutoRecentBytes)
 	}
@@ -178,11 +179,11 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.zeroer.init(e)
 	e.seal.init()
 	e.maintenance.init()
-	e.tables.init(e.fs, e.dir, &e.counts.written[causeIndex], e.reportRetriable, e.scheduleRebuild)
+	e.tables.Init(e.fs, e.dir, &e.counts.written[causeIndex], e.reportRetriable, e.scheduleRebuild)
 	if err := e.recover(ctx); err != nil {
 		e.files.closeAll()
 		if e.index != nil {
-			err = errors.Join(err, e.index.close())
+			err = errors.Join(err, e.index.Close())
 		}
 		if e.needsReopen(err) {
 			return OpenContext(ctx, given)
@@ -237,9 +238,9 @@ func (e *Engine) Close() error {
 	e.closeLogs()
 	e.sync.releaseFiles()
 	e.files.closeAll()
-	err = errors.Join(err, e.index.close())
+	err = errors.Join(err, e.index.Close())
 	if e.Failed() == nil && !e.Full() {
-		e.tables.close()
+		e.tables.Close()
 	}
 	return cmp.Or(e.Failed(), err)
 }

@@ -359,7 +359,7 @@ func (x *erasure) checkpoint() error {
 
 // store adds the result to a change of the index.
 func (x *erasure) store(b *indexChange) {
-	info := b.info(x.info.ID)
+	info := b.Info(x.info.ID)
 	if info == nil {
 		return
 	}

@@ -35,19 +35,19 @@ func (x *erasure) findDeadFrames(f *file) error {
 		return err
 	}
 	for i, frame := range frames {
-		length, isLive := live[frame.pos]
-		delete(live, frame.pos)
+		length, isLive := live[frame.Pos]
+		delete(live, frame.Pos)
 		switch {
-		case isLive && (x.old.contains(frame.begin()) || x.old.nextBegin(frame.begin()) < frame.end()):
-			return &CorruptionError{File: f.path, Position: frame.begin(), Detail: errLiveErased.Error()}
-		case isLive && length < frame.length: // the log was truncated in the frame
-			x.partlyLive[frame.log] = true
+		case isLive && (x.old.contains(frame.Begin()) || x.old.nextBegin(frame.Begin()) < frame.End()):
+			return &CorruptionError{File: f.path, Position: frame.Begin(), Detail: errLiveErased.Error()}
+		case isLive && length < frame.Length: // the log was truncated in the frame
+			x.partlyLive[frame.Log] = true
 			continue
 		case isLive:
 			continue
-		case !x.old.contains(frame.begin()):
-			x.logs[frame.log] = true
-			x.found.add(frame.begin(), frame.end())
+		case !x.old.contains(frame.Begin()):
+			x.logs[frame.Log] = true
+			x.found.add(frame.Begin(), frame.End())
 		}
 		x.addSyncMark(frames[i:])
 	}
@@ -59,8 +59,8 @@ func (x *erasure) findDeadFrames(f *file) error {
 
 // addSyncMark adds the sync mark after the first of the frames, if there is one, so that it does not divide a range. No other frame is as
 // short.
-func (x *erasure) addSyncMark(frames frameMap) {
-	if end := frames[0].end(); len(frames) > 1 && frames[1].begin() == end+format.FrameHeaderLen && !x.old.contains(end) {
+func (x *erasure) addSyncMark(frames stored.FrameMap) {
+	if end := frames[0].End(); len(frames) > 1 && frames[1].Begin() == end+format.FrameHeaderLen && !x.old.contains(end) {
 		x.found.add(end, end+format.FrameHeaderLen)
 	}
 }
@@ -70,11 +70,11 @@ func (x *erasure) addSyncMark(frames frameMap) {
 func (x *erasure) liveEntries() (map[uint32]uint32, error) {
 	id := x.info.ID
 	live, bytes := map[uint32]uint32{}, int64(0)
-	runs, err := x.e.index.runsIn(map[uint32]*catalog.File{id: x.info})
+	runs, err := x.e.index.RunsIn(map[uint32]*catalog.File{id: x.info})
 	for i := 0; i < len(runs) && err == nil; i++ {
 		r := &runs[i]
 		var first stored.Entry
-		err = x.e.index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
+		err = x.e.index.Entries(r.Log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
 			if e.File == id {
 				first = cmp.Or(first, *e)
 				live[e.Pos] = e.Length
@@ -82,8 +82,8 @@ func (x *erasure) liveEntries() (map[uint32]uint32, error) {
 			}
 			return true, nil
 		})
-		if err == nil && r.after == 0 && x.clearsRemnants { // the log's first run
-			err = x.checkLogStart(r.log, &first)
+		if err == nil && r.After == 0 && x.clearsRemnants { // the log's first run
+			err = x.checkLogStart(r.Log, &first)
 		}
 		x.worker.Yield()
 	}
@@ -95,7 +95,7 @@ func (x *erasure) liveEntries() (map[uint32]uint32, error) {
 
 // checkLogStart notes a frame that has whole batches below the log start offset.
 func (x *erasure) checkLogStart(id tp, e *stored.Entry) error {
-	start, err := x.e.index.logStart(id)
+	start, err := x.e.index.LogStart(id)
 	if err != nil || start <= e.Base || e.Length == 0 {
 		return err
 	}
@@ -106,9 +106,9 @@ func (x *erasure) checkLogStart(id tp, e *stored.Entry) error {
 	return err
 }
 
-// frameMap returns the file's frame map. If the index has none, it reads the whole file, once.
-func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
-	frames, found, err := x.e.index.frames(f.id)
+// stored.FrameMap returns the file's frame map. If the index has none, it reads the whole file, once.
+func (x *erasure) frameMap(f *file) (frames stored.FrameMap, err error) {
+	frames, found, err := x.e.index.Frames(f.id)
 	if found || err != nil {
 		return frames, x.e.handleIndexError(err)
 	}
@@ -126,16 +126,16 @@ func (x *erasure) frameMap(f *file) (frames frameMap, err error) {
 			return nil, err
 		}
 		if h.Kind == format.FrameData {
-			frames.add(h.Log, entryOf(&h))
+			frames.Add(h.Log, entryOf(&h))
 		}
 		off += h.Span()
 	}
 	return frames, x.e.seal.runJob(func() error {
 		b := x.e.seal.newChange()
-		if b.info(f.id) == nil {
+		if b.Info(f.id) == nil {
 			return diskio.ErrUnlinked
 		}
-		b.setFrames(f.id, frames)
+		b.SetFrames(f.id, frames)
 		return x.e.seal.ingest(b)
 	})
 }

@@ -368,7 +368,7 @@ func TestFrameMapHasFramesThatDiedBeforeTheSeal(t *testing.T) {
 	must(t, e.sealActive())
 	v, err := rawIndex(e.index).Get(indexkey.OfFile(indexkey.Frames, 1))
 	must(t, err)
-	if frames, err := decodeFrameMap(v); err != nil || len(frames) != 6 {
+	if frames, err := stored.DecodeFrameMap(v); err != nil || len(frames) != 6 {
 		t.Errorf("%d frames, %v", len(frames), err)
 	}
 }

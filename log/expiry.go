@@ -38,27 +38,27 @@ import (
 
 // expiryState distinguishes a log's expired records from its deleted ones. Log.mu guards it.
 type expiryState struct {
-	stored unique.Handle[storedRetention] // interned, because most logs have equal values
-	upTo   offset                         // advancing the log start offset up to this offset is an expiry
+	stored unique.Handle[stored.Retention] // interned, because most logs have equal values
+	upTo   offset                          // advancing the log start offset up to this offset is an expiry
 }
 
-var unlimitedRetention = unique.Make(storedRetention{time: math.MaxInt64, bytes: math.MaxInt64})
+var unlimitedRetention = unique.Make(stored.Retention{Time: math.MaxInt64, Bytes: math.MaxInt64})
 
 // configure records the limits of a new configuration. end is the log end offset.
 func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
 	last, next := x.stored.Value(), unlimitedRetention.Value()
 	if c.Delete && c.RetentionTime >= 0 {
-		next.time = c.RetentionTime.Milliseconds()
+		next.Time = c.RetentionTime.Milliseconds()
 	}
 	if c.Delete && c.RetentionBytes >= 0 {
-		next.bytes = c.RetentionBytes
+		next.Bytes = c.RetentionBytes
 	}
 	if c.Tiered && !c.SameLimits { // so that lowering the store's limits to the local ones counts as lowering
-		next.time, next.bytes = min(next.time, math.MaxInt64-1)+1, min(next.bytes, math.MaxInt64-1)+1
+		next.Time, next.Bytes = min(next.Time, math.MaxInt64-1)+1, min(next.Bytes, math.MaxInt64-1)+1
 	}
-	next.loweredAt = last.loweredAt
-	if next.time < last.time || next.bytes < last.bytes {
-		next.loweredAt = end
+	next.LoweredAt = last.LoweredAt
+	if next.Time < last.Time || next.Bytes < last.Bytes {
+		next.LoweredAt = end
 	}
 	x.stored = unique.Make(next)
 	return next != last
@@ -66,7 +66,7 @@ func (x *expiryState) configure(c *LogConfig, end offset) (changed bool) {
 
 // covers reports whether an advance of the log start offset is an ordinary expiry.
 func (x *expiryState) covers(from, to offset) bool {
-	return from >= x.stored.Value().loweredAt && to <= x.upTo
+	return from >= x.stored.Value().LoweredAt && to <= x.upTo
 }
 
 // expiryDelayDeadlines is the default of Options.ExpiryDelay in deletion deadlines, so that a shorter deadline shortens both.
@@ -136,7 +136,7 @@ func (b *indexChange) markRemoved(c *capture, file uint32) {
 
 // markDeleted starts the deletion deadline of a file that holds bytes of a log to which the index no longer points.
 func (b *indexChange) markDeleted(id tp, file uint32) {
-	if info := b.info(file); info != nil && (info.DeletedAt == 0 || info.OnlyExpired()) && !b.exempt(id) {
+	if info := b.Info(file); info != nil && (info.DeletedAt == 0 || info.OnlyExpired()) && !b.exempt(id) {
 		b.startDeadline(info)
 	}
 }
@@ -154,7 +154,7 @@ func (b *indexChange) startDeadline(info *catalog.File) {
 
 // markExpired starts the deletion deadline of a file after the delay, unless it starts earlier anyway.
 func (b *indexChange) markExpired(id tp, file uint32) {
-	info := b.info(file)
+	info := b.Info(file)
 	if info == nil || info.DeletedAt != 0 && !info.OnlyExpired() || b.exempt(id) {
 		return
 	}
@@ -179,7 +179,7 @@ func (b *indexChange) endDelays() {
 	}
 	b.s.mu.Unlock()
 	for _, id := range ids {
-		b.startDeadline(b.info(id))
+		b.startDeadline(b.Info(id))
 	}
 }
 
@@ -196,7 +196,7 @@ func (b *indexChange) noteTiered(c *capture) error {
 		return nil
 	}
 	// Records that expired before their file was sealed are in no run, but its contents must cover them.
-	first, err := b.s.e.index.logStart(id)
+	first, err := b.s.e.index.LogStart(id)
 	if first < c.start {
 		b.contents = stored.Extent{Log: id, First: first, Last: c.start - 1}.Append(b.contents)
 	}
@@ -219,7 +219,7 @@ func (b *indexChange) endTieredDelays() error {
 		consider(f)
 	}
 	b.s.mu.Unlock()
-	for _, f := range b.infos {
+	for _, f := range b.Infos {
 		consider(f)
 	}
 	for id, candidate := range files {
@@ -231,7 +231,7 @@ func (b *indexChange) endTieredDelays() error {
 			return err
 		}
 		if held {
-			b.info(id).UntieredAt = b.now()
+			b.Info(id).UntieredAt = b.now()
 		}
 	}
 	return nil
@@ -241,7 +241,7 @@ func (b *indexChange) endTieredDelays() error {
 func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
 	contents := b.contents
 	if file != b.f.id {
-		if contents, err = b.s.e.index.contents(file); contents == nil {
+		if contents, err = b.s.e.index.Contents(file); contents == nil {
 			return true, err // an older release has written it
 		}
 	}
@@ -263,6 +263,6 @@ func (b *indexChange) markSkipped(file uint32) {
 	skipped := b.s.skipped[file]
 	b.s.mu.Unlock()
 	if skipped {
-		b.startDeadline(b.info(file))
+		b.startDeadline(b.Info(file))
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -170,13 +171,13 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 
 // filesToCorrupt lists the files of a stopped disk.
 func filesToCorrupt(t *testing.T, m *env.MemFS) (out []string) {
-	for _, dir := range []string{testDir, filepath.Join(testDir, walDir), filepath.Join(testDir, indexDir)} {
+	for _, dir := range []string{testDir, filepath.Join(testDir, walDir), filepath.Join(testDir, index.DirName)} {
 		names, err := m.List(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range names {
-			if size, err := m.Size(filepath.Join(dir, n)); err == nil && size > 0 && n != walDir && n != indexDir && !strings.Contains(n, "LOCK") {
+			if size, err := m.Size(filepath.Join(dir, n)); err == nil && size > 0 && n != walDir && n != index.DirName && !strings.Contains(n, "LOCK") {
 				out = append(out, filepath.Join(dir, n))
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -97,8 +98,8 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *stored.Entry) (boo
 		sealed = s.bound
 	}
 	more := true
-	older := func(s *section) (bool, error) { return s.maxTime < min, nil }
-	err := x.summarizedRuns(l.id, s.from, sealed, older, func(r *stored.Run) (bool, error) {
+	older := func(s *index.Section) (bool, error) { return s.MaxTime < min, nil }
+	err := x.SummarizedRuns(l.id, s.from, sealed, older, func(r *stored.Run) (bool, error) {
 		if r.MaxTime < min {
 			return true, nil
 		}
@@ -109,7 +110,7 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *stored.Entry) (boo
 		if to > sealed {
 			to = sealed
 		}
-		err := x.entries(l.id, from, to, func(e *stored.Entry) (bool, error) {
+		err := x.Entries(l.id, from, to, func(e *stored.Entry) (bool, error) {
 			if e.MaxTime < min {
 				return true, nil
 			}
@@ -231,13 +232,13 @@ func (s *timeSearch) largest(l *Log) (int64, error) {
 // largestOfWholeRuns is largest for the runs that lie within the search, and whose entries therefore need not be read.
 func (s *timeSearch) largestOfWholeRuns(l *Log) (int64, error) {
 	best, sealed := int64(-1), min(s.end, s.bound)
-	take := func(c *section) (bool, error) {
-		if !c.irregular {
-			best = max(best, c.maxTime)
+	take := func(c *index.Section) (bool, error) {
+		if !c.Irregular {
+			best = max(best, c.MaxTime)
 		}
-		return !c.irregular, nil
+		return !c.Irregular, nil
 	}
-	err := l.e.index.summarizedRuns(l.id, s.from, sealed, take, func(r *stored.Run) (bool, error) {
+	err := l.e.index.SummarizedRuns(l.id, s.from, sealed, take, func(r *stored.Run) (bool, error) {
 		if r.Base >= s.from && r.Last < sealed && !l.e.linked.has(r.File) {
 			best = max(best, r.MaxTime)
 		}

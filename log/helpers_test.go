@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // testRand is a small deterministic generator that fits env.Rand.
@@ -79,7 +80,7 @@ func (w *world) crashed(loseIndex bool) *world {
 	w.t.Helper()
 	clone := w.on(w.mem.CrashClone(vfs.CrashCloneCfg{}))
 	if loseIndex {
-		if err := clone.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+		if err := clone.mem.RemoveAll(filepath.Join(testDir, index.DirName)); err != nil {
 			w.t.Fatal(err)
 		}
 	}

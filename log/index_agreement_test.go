@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/parity"
 )
 
@@ -65,7 +66,7 @@ func randomHistory(t *testing.T, seed uint64) (h history) {
 	s.durable()
 	snapshot := func() {
 		synctest.Wait()
-		h.indexes = append(h.indexes, copyDir(s.w.crashed(false), indexDir))
+		h.indexes = append(h.indexes, copyDir(s.w.crashed(false), index.DirName))
 	}
 	for i := range 120 {
 		s.step()
@@ -107,7 +108,7 @@ func mustServeAll(t *testing.T, what string, w *world, want map[tp]string) (rebu
 		t.Fatalf("%s: %v", what, err)
 	}
 	rebuilt = e.Recovery().Rebuilt
-	must(t, errors.Join(retryRepaired(e.Compact), retryRepaired(e.unlink.run)))
+	must(t, errors.Join(index.RetryRepaired(e.Compact), index.RetryRepaired(e.unlink.run)))
 	wantLogs(t, what, e, want)
 	if d := e.FileFaults(); len(d.Corrupt)+len(d.SetAside) > 0 {
 		t.Errorf("%s: %+v", what, d)
@@ -139,7 +140,7 @@ func TestOlderIndexLosesNothing(t *testing.T) {
 			}
 			detected := 0
 			for i, older := range h.indexes {
-				w, what := h.w.with(indexDir, older), fmt.Sprintf("seed %d, index %d", seed, i)
+				w, what := h.w.with(index.DirName, older), fmt.Sprintf("seed %d, index %d", seed, i)
 				problems := problemsOf(t, w)
 				rebuilt := mustServeAll(t, what, w, h.want)
 				if (rebuilt && !strings.Contains(problems, "the index is")) || strings.Contains(problems, "corrupt: ") {
@@ -174,9 +175,9 @@ func TestCorruptionOfEachKindOfIndexFileLosesNothing(t *testing.T) {
 	for seed := range uint64(scaled(6)) {
 		testwait.Bubble(t, func(t *testing.T) {
 			h := randomHistory(t, seed+3)
-			current, older := copyDir(h.w, indexDir), h.indexes[len(h.indexes)-2]
-			foreign := copyDir(randomHistory(t, seed+100).w, indexDir)
-			mustServeAll(t, "the index of another directory", h.w.with(indexDir, foreign), h.want)
+			current, older := copyDir(h.w, index.DirName), h.indexes[len(h.indexes)-2]
+			foreign := copyDir(randomHistory(t, seed+100).w, index.DirName)
+			mustServeAll(t, "the index of another directory", h.w.with(index.DirName, foreign), h.want)
 			contentOf := func(other dirCopy, name string) []byte {
 				names := other.namesOf(indexFileKind(name))
 				if _, same := other[name]; same || len(names) == 0 {
@@ -208,7 +209,7 @@ func TestCorruptionOfEachKindOfIndexFileLosesNothing(t *testing.T) {
 					for _, how := range slices.Sorted(maps.Keys(changes)) {
 						files := maps.Clone(current)
 						changes[how](files, name)
-						mustServeAll(t, fmt.Sprintf("seed %d, %s %s", seed, name, how), h.w.with(indexDir, files), h.want)
+						mustServeAll(t, fmt.Sprintf("seed %d, %s %s", seed, name, how), h.w.with(index.DirName, files), h.want)
 					}
 				}
 			}
@@ -220,10 +221,10 @@ func TestStartRebuildsASmallIndexWhoseEntriesAreCorrupt(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		w, path, want := largeTable(t)
-		files := copyDir(w, indexDir)
+		files := copyDir(w, index.DirName)
 		table := files[filepath.Base(path)]
 		clear(table[len(table)/8 : len(table)/8+9*parity.PageBytes])
-		if !mustServeAll(t, "zeroed entries", w.with(indexDir, files), want) {
+		if !mustServeAll(t, "zeroed entries", w.with(index.DirName, files), want) {
 			t.Error("the index was not rebuilt")
 		}
 	})
@@ -238,7 +239,7 @@ func TestLostManifestRecordIsNotBlamedOnDataFiles(t *testing.T) {
 		e := w.open(manual)
 		fillForSorting(t, e, "", 1)
 		synctest.Wait()
-		tables := copyDir(w, indexDir) // a compaction may remove them
+		tables := copyDir(w, index.DirName) // a compaction may remove them
 		mustRewrite(t, e)
 		want, err := describeLogs(e)
 		must(t, err)
@@ -246,7 +247,7 @@ func TestLostManifestRecordIsNotBlamedOnDataFiles(t *testing.T) {
 		synctest.Wait()
 		must(t, w.mem.SyncDir(e.files.dir))
 		w = w.crashed(false)
-		files := copyDir(w, indexDir)
+		files := copyDir(w, index.DirName)
 		for _, name := range tables.namesOf("sst") {
 			files[name] = tables[name]
 		}
@@ -256,7 +257,7 @@ func TestLostManifestRecordIsNotBlamedOnDataFiles(t *testing.T) {
 		const headerLen = 7
 		for pos := 0; pos < len(manifest); pos += headerLen + int(binary.LittleEndian.Uint16(manifest[pos+4:])) {
 			files[names[len(names)-1]] = append(slices.Clone(manifest[:pos]), make([]byte, len(manifest)-pos)...)
-			lost := w.with(indexDir, files)
+			lost := w.with(index.DirName, files)
 			if strings.Contains(problemsOf(t, lost), "which is no longer part of the WAL") {
 				outdated++
 			}
@@ -293,7 +294,7 @@ func TestIndexOfACloneIsRebuilt(t *testing.T) {
 		for _, files := range [][2]int{{1, 1}, {2, 2}, {3, 2}} {
 			w, want := diverge(files[0], 2000)
 			clone, _ := diverge(files[1], 100)
-			if !mustServeAll(t, fmt.Sprint("files ", files), w.with(indexDir, copyDir(clone, indexDir)), want) {
+			if !mustServeAll(t, fmt.Sprint("files ", files), w.with(index.DirName, copyDir(clone, index.DirName)), want) {
 				t.Errorf("files %v: the index was not rebuilt", files)
 			}
 		}
@@ -348,13 +349,13 @@ func TestIndexThatMissesOnlyWholeFilesIsUpdated(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		closeEngine(t, w.open(manual))
-		older := copyDir(w, indexDir)
+		older := copyDir(w, index.DirName)
 		e := w.open(manual)
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{})
 		want, err := describeLogs(e)
 		must(t, err)
 		closeEngine(t, e)
-		w = w.with(indexDir, older)
+		w = w.with(index.DirName, older)
 		if problems := problemsOf(t, w); !strings.Contains(problems, "the index is outdated") {
 			t.Errorf("verify reports %q", problems)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/parity"
 )
 
@@ -93,7 +94,7 @@ func describeLogs(e *Engine) (map[tp]string, error) {
 func wantLogs(t *testing.T, when string, e *Engine, want map[tp]string) {
 	t.Helper()
 	var got map[tp]string
-	err := retryRepaired(func() (err error) {
+	err := index.RetryRepaired(func() (err error) {
 		got, err = describeLogs(e)
 		return err
 	})
@@ -103,7 +104,7 @@ func wantLogs(t *testing.T, when string, e *Engine, want map[tp]string) {
 }
 
 func indexPaths(t *testing.T, w *world, suffix string) (paths []string) {
-	dir := filepath.Join(testDir, indexDir)
+	dir := filepath.Join(testDir, index.DirName)
 	names, err := w.mem.List(dir)
 	must(t, err)
 	for _, name := range names {
@@ -139,14 +140,14 @@ func TestFlippedIndexBitsAreRepaired(t *testing.T) {
 						wantLogs(t, when, e, want)
 						// Background jobs rely on the index to decide which files are dead.
 						expireDeletions(e)
-						must(t, retryRepaired(func() error { return errors.Join(e.Compact(), e.unlink.run()) }))
+						must(t, index.RetryRepaired(func() error { return errors.Join(e.Compact(), e.unlink.run()) }))
 						wantLogs(t, when, e, want)
 						isTable := strings.Contains(path, pebbledb.TableSuffix)
 						if e.Stats().IndexCorrupt || isTable && e.Recovery().Rebuilt {
 							t.Errorf("%s needs a rebuild", when)
 						}
 						closeEngine(t, e)
-						repairs += e.tables.repairs()
+						repairs += e.tables.Repairs()
 					}
 				}
 				if repairs == 0 {
@@ -203,8 +204,8 @@ func largeTable(t *testing.T) (w *world, path string, want map[tp]string) {
 	must(t, err)
 	closeEngine(t, e)
 	x := openBareIndex(t, w.mem, testDir)
-	must(t, errors.Join(rawIndex(x).Compact(t.Context(), []byte{0}, []byte{0xff}), x.close())) // or the next start might replace the table
-	e.tables.close()
+	must(t, errors.Join(rawIndex(x).Compact(t.Context(), []byte{0}, []byte{0xff}), x.Close())) // or the next start might replace the table
+	e.tables.Close()
 	size := func(path string) int { return len(mustRead(w, path)) }
 	return w, slices.MaxFunc(indexPaths(t, w, pebbledb.TableSuffix), func(a, b string) int { return size(a) - size(b) }), want
 }
@@ -242,30 +243,30 @@ func TestRepairOfIndexTable(t *testing.T) {
 		_, e = openCorrupt()
 		must(t, e.DeleteLogs(topic(1, 9)))
 		for _, l := range e.all() { // the writer and the sealer must not fail
-			must(t, retryRepaired(func() error { return l.AdvanceStart(250) }))
-			must(t, retryRepaired(func() error { return l.Truncate(251) }))
+			must(t, index.RetryRepaired(func() error { return l.AdvanceStart(250) }))
+			must(t, index.RetryRepaired(func() error { return l.Truncate(251) }))
 		}
 		must(t, e.sealActive())
-		must(t, retryRepaired(func() error { return rawIndex(e.index).Compact(t.Context(), []byte{0}, []byte{0xff}) }))
-		if e.tables.repairs() != 1 || e.Stats().IndexCorrupt {
-			t.Errorf("changes have caused %d repairs", e.tables.repairs())
+		must(t, index.RetryRepaired(func() error { return rawIndex(e.index).Compact(t.Context(), []byte{0}, []byte{0xff}) }))
+		if e.tables.Repairs() != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("changes have caused %d repairs", e.tables.Repairs())
 		}
 
 		_, e = openCorrupt()
 		must(t, e.sealActive())
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{})
 		must(t, e.sealActive())
-		must(t, retryRepaired(func() error { return rawIndex(e.index).Compact(t.Context(), []byte{0}, []byte{0xff}) }))
-		if e.tables.repairs() != 1 || e.Stats().IndexCorrupt {
-			t.Errorf("a compaction has caused %d repairs", e.tables.repairs())
+		must(t, index.RetryRepaired(func() error { return rawIndex(e.index).Compact(t.Context(), []byte{0}, []byte{0xff}) }))
+		if e.tables.Repairs() != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("a compaction has caused %d repairs", e.tables.Repairs())
 		}
 
 		w, e = openCorrupt()
-		e.tables.scrub(nil, func(int64) bool { return true })
+		e.tables.Scrub(nil, func(int64) bool { return true })
 		wantRepaired("scrub", w, e)
 		flipBit(w, path+parityFileSuffix, 200)
-		e.tables.scrub(nil, func(int64) bool { return true })
-		must(t, e.tables.update(nil, e.mayWriteParity))
+		e.tables.Scrub(nil, func(int64) bool { return true })
+		must(t, e.tables.Update(nil, e.mayWriteParity))
 		flipBit(w, path, entryBit)
 		scrubbed(t, w, e)
 		wantRepaired("scrub after corrupt parity", w, e)
@@ -281,7 +282,7 @@ func TestRepairOfIndexTable(t *testing.T) {
 		flipBit(w, path, entryBit+8*8*parity.PageBytes)
 		notified := false
 		e.OnIndexCorrupt(func() { notified = true })
-		if _, err := describeLogs(e); !errors.Is(err, errIndexLost) || !notified {
+		if _, err := describeLogs(e); !errors.Is(err, index.ErrLost) || !notified {
 			t.Errorf("two pages of a stripe: %v", err)
 		}
 		wantLogs(t, "two pages of a stripe", w.crashed(false).open(manual), want)
@@ -319,7 +320,7 @@ func TestParityFollowsTheTables(t *testing.T) {
 			want, err := rawIndex(e.index).Tables()
 			must(t, err)
 			for i := range want {
-				want[i] = filepath.Join(testDir, indexDir, want[i]+parityFileSuffix)
+				want[i] = filepath.Join(testDir, index.DirName, want[i]+parityFileSuffix)
 			}
 			slices.Sort(want)
 			if got := indexPaths(t, w, parityFileSuffix); !slices.Equal(got, want) {
@@ -448,14 +449,14 @@ func TestBadSectorsOfTheIndex(t *testing.T) {
 
 		_, e, _ := open(2)
 		wantLogs(t, "one sector", e, want)
-		if e.tables.repairs() != 1 || e.Stats().IndexCorrupt {
-			t.Errorf("a read has caused %d repairs", e.tables.repairs())
+		if e.tables.Repairs() != 1 || e.Stats().IndexCorrupt {
+			t.Errorf("a read has caused %d repairs", e.tables.Repairs())
 		}
 
 		_, e, _ = open(2, 3)
-		e.tables.scrub(nil, func(int64) bool { return true })
-		if _, err := describeLogs(e); err != nil || e.tables.repairs() != 1 {
-			t.Errorf("the scrubber has made %d repairs: %v", e.tables.repairs(), err)
+		e.tables.Scrub(nil, func(int64) bool { return true })
+		if _, err := describeLogs(e); err != nil || e.tables.Repairs() != 1 {
+			t.Errorf("the scrubber has made %d repairs: %v", e.tables.Repairs(), err)
 		}
 
 		w, e, _ := open(2, 10)
@@ -476,7 +477,7 @@ func TestBadSectorsOfTheIndex(t *testing.T) {
 			pages.Store(page+1, true)
 		}
 		must(t, e.DeleteLogs(e.Logs()...))
-		if err := e.sealActive(); err == nil || !errors.Is(e.Failed(), errIndexLost) {
+		if err := e.sealActive(); err == nil || !errors.Is(e.Failed(), index.ErrLost) {
 			t.Errorf("a seal that can never succeed: %v; the engine: %v", err, e.Failed())
 		}
 

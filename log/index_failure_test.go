@@ -18,7 +18,7 @@ func TestIndexFailureReleasesReaders(t *testing.T) {
 	l := mustLog(t, e, topic(1, 0))
 	mustAppend(t, l, spec{n: 1, size: 10})
 	must(t, e.sealActive())
-	err := e.index.allRuns(func(tp, *stored.Run) (bool, error) {
+	err := e.index.AllRuns(func(tp, *stored.Run) (bool, error) {
 		mustAppend(t, l, spec{n: 1, size: 10})
 		must(t, e.sealActive())
 		mustAppend(t, l, spec{n: 1, size: 10})
@@ -34,12 +34,12 @@ func TestIndexFailureReleasesReaders(t *testing.T) {
 		}
 		// sealActive returns when the engine has failed, which is just before its index does.
 		testwait.Until(t, "the index has failed", func() bool {
-			_, err := e.index.engineState()
+			_, err := e.index.EngineState()
 			return err != nil
 		})
 		return false, nil
 	})
-	_, later := e.index.engineState()
+	_, later := e.index.EngineState()
 	for call, err := range map[string]error{"the open scan": err, "a later read": later, "Close": e.Close()} {
 		if !errors.Is(err, ErrFailed) || !errors.Is(err, syscall.EIO) {
 			t.Errorf("%s returned %v", call, err)

@@ -34,11 +34,11 @@ func (c *garbageCase) step(n, keep int) {
 	}
 	must(c.t, c.e.seal.runJob(func() error { return ingestRaw(c.e.index, keys...) }))
 	b := c.e.seal.newChange()
-	b.setChecked(topic(2, 0), []uint32{1}) // a seal has keys of many kinds
+	b.SetChecked(topic(2, 0), []uint32{1}) // a seal has keys of many kinds
 	if keep > 0 {
-		b.deleteEntries(id, 0, offset(keep*garbageKeys)-1)
+		b.DeleteEntries(id, 0, offset(keep*garbageKeys)-1)
 	}
-	must(c.t, c.e.seal.runJob(b.apply))
+	must(c.t, c.e.seal.runJob(b.Apply))
 	synctest.Wait()
 	must(c.t, c.e.Compact())
 	synctest.Wait()

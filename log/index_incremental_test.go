@@ -62,7 +62,7 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 
 func indexHasDeltas(t *testing.T, e *Engine) bool {
 	t.Helper()
-	state, err := e.index.engineState()
+	state, err := e.index.EngineState()
 	must(t, err)
 	return state.HasDeltas
 }

@@ -7,7 +7,7 @@ func (e *Engine) maintainParity() {
 	worker := e.background.index.NewWorker()
 	for {
 		select {
-		case <-e.tables.changes():
+		case <-e.tables.Changes():
 		case <-e.maintenance.stop:
 			return
 		}
@@ -19,7 +19,7 @@ func (e *Engine) maintainParity() {
 			return
 		}
 		worker.Resume()
-		err := e.tables.update(worker, e.mayWriteParity)
+		err := e.tables.Update(worker, e.mayWriteParity)
 		if err != nil && e.usable() == nil && !env.IsNoSpace(err) {
 			e.reportRetriable("write the parity of the index", err)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -30,7 +31,7 @@ const (
 )
 
 // privateField returns a pointer to a field of the index, which may be nested.
-func privateField(x *index, path ...string) any {
+func privateField(x *index.Index, path ...string) any {
 	v := reflect.ValueOf(x).Elem()
 	for _, name := range path {
 		v = v.FieldByName(name)
@@ -38,13 +39,13 @@ func privateField(x *index, path ...string) any {
 	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Interface()
 }
 
-func rawIndex(x *index) *pebbledb.Handle { return *privateField(x, "db").(**pebbledb.Handle) }
+func rawIndex(x *index.Index) *pebbledb.Handle { return *privateField(x, "db").(**pebbledb.Handle) }
 
 // runsRead counts the runs that all scans of the index have read.
-func runsRead(x *index) *atomic.Int64 { return privateField(x, "runsRead").(*atomic.Int64) }
+func runsRead(x *index.Index) *atomic.Int64 { return privateField(x, "runsRead").(*atomic.Int64) }
 
 // scanRaw calls fn with the keys from lower up to but not including upper, until it returns false.
-func scanRaw(x *index, lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
+func scanRaw(x *index.Index, lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
 	return pebbledb.Iterate(rawIndex(x), &pebble.IterOptions{LowerBound: lower, UpperBound: upper}, func(it *pebble.Iterator) error {
 		for it.First(); it.Valid(); it.Next() {
 			v, err := it.ValueAndErr()
@@ -64,7 +65,7 @@ func scanRaw(x *index, lower, upper []byte, fn func(k, v []byte) (bool, error)) 
 type rawKey struct{ key, value []byte }
 
 // ingestRaw ingests keys as one table, as the index does.
-func ingestRaw(x *index, keys ...rawKey) error {
+func ingestRaw(x *index.Index, keys ...rawKey) error {
 	h := rawIndex(x)
 	options := pebbledb.Options(h)
 	path := *privateField(x, "table").(*string) + ".raw"
@@ -89,7 +90,7 @@ func ingestRaw(x *index, keys ...rawKey) error {
 }
 
 // countSections returns the number of sections that the index stores for a log.
-func countSections(t testing.TB, x *index, id tp) (n int) {
+func countSections(t testing.TB, x *index.Index, id tp) (n int) {
 	t.Helper()
 	must(t, scanRaw(x, indexkey.OfLog(nil, indexkey.Section, id), indexkey.AfterLog(nil, indexkey.Section, id), func(_, _ []byte) (bool, error) {
 		n++
@@ -99,12 +100,12 @@ func countSections(t testing.TB, x *index, id tp) (n int) {
 }
 
 // openBareIndex opens the index of a directory without an engine.
-func openBareIndex(t testing.TB, fsys env.FS, dir string) *index {
+func openBareIndex(t testing.TB, fsys env.FS, dir string) *index.Index {
 	t.Helper()
-	var tables indexTables
+	var tables index.Tables
 	var written atomic.Int64
-	tables.init(fsys, dir, &written, func(_ string, err error) { t.Error(err) }, func(err error) { t.Error(err) })
-	x, err := openIndex(indexConfig{fs: fsys, dir: dir, compactions: 1, limits: defaultIndexLimits, tables: &tables})
+	tables.Init(fsys, dir, &written, func(_ string, err error) { t.Error(err) }, func(err error) { t.Error(err) })
+	x, err := index.Open(index.Config{FS: fsys, Dir: dir, Compactions: 1, Limits: index.DefaultLimits, Tables: &tables})
 	must(t, err)
 	return x
 }

@@ -15,9 +15,9 @@ func TestIndexReadAfterCloseFails(t *testing.T) {
 		closeEngine(t, e)
 
 		_, scanErr := l.CleanedEnd(0, 1)
-		_, getErr := e.index.engineState()
-		_, _, beforeErr := e.index.before(l.id, 1)
-		_, runsErr := e.index.runsIn(nil)
+		_, getErr := e.index.EngineState()
+		_, _, beforeErr := e.index.Before(l.id, 1)
+		_, runsErr := e.index.RunsIn(nil)
 		for i, err := range []error{scanErr, getErr, beforeErr, runsErr} {
 			if !errors.Is(err, ErrClosed) {
 				t.Errorf("read %d returned %v, want %v", i, err, ErrClosed)

@@ -8,22 +8,23 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // rebuildMarker is the name of a file that makes the next startup rebuild the index.
 const rebuildMarker = "index.rebuild"
 
 // handleIndexError returns err unchanged unless it indicates a corrupt index. In that case it schedules a rebuild for
-// the next startup, and returns a storage error that wraps errIndexLost.
+// the next startup, and returns a storage error that wraps index.ErrLost.
 func (e *Engine) handleIndexError(err error) error {
-	if errors.Is(err, errRetry) {
+	if errors.Is(err, index.ErrRetry) {
 		return asStorageError(err)
 	}
-	if !isIndexCorruption(err) {
+	if !index.IsCorruption(err) {
 		return err
 	}
 	e.scheduleRebuild(err)
-	return asStorageError(fmt.Errorf("%w: %w", errIndexLost, err))
+	return asStorageError(fmt.Errorf("%w: %w", index.ErrLost, err))
 }
 
 // indexCorruption records that the index needs a rebuild.
@@ -60,7 +61,7 @@ func (e *Engine) scheduleRebuild(cause error) {
 // needsReopen reports whether a recovery has failed on corruption in the index that is now repaired, or on corruption in the old index,
 // which another attempt would rebuild, as it would after errFilesChanged. The index is closed.
 func (e *Engine) needsReopen(err error) bool {
-	repaired := errors.Is(err, errRetry) && e.tables.repairs() > 0
+	repaired := errors.Is(err, index.ErrRetry) && e.tables.Repairs() > 0
 	return (repaired || errors.Is(err, errFilesChanged) || e.indexCorruption.marked && !e.recovery.Rebuilt) && e.Failed() == nil
 }
 
@@ -77,11 +78,11 @@ func (e *Engine) OnIndexCorrupt(f func()) {
 // dropIndex removes a corrupt index.
 func (e *Engine) dropIndex(reason error) error {
 	e.indexCorruption = indexCorruption{}
-	e.tables.reset()
+	e.tables.Reset()
 	if e.opts.Events.IndexRebuilt != nil {
 		e.opts.Events.IndexRebuilt(reason)
 	}
-	if err := e.fs.RemoveAll(filepath.Join(e.dir, indexDir)); err != nil {
+	if err := e.fs.RemoveAll(filepath.Join(e.dir, index.DirName)); err != nil {
 		return err
 	}
 	if err := e.fs.SyncDir(e.dir); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -22,8 +23,8 @@ func withPendingRemovals(t *testing.T, w *world, remove func(*Log) error) (*Engi
 		must(t, remove(l))
 	}
 	must(t, e.sealActive())
-	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.removalCount() != 2 {
-		t.Fatalf("the seal has left %d of %d bytes, and %d pending removals", live, before, e.index.removalCount())
+	if live := e.Stats().LiveBytes; live != before/3*2 || e.index.RemovalCount() != 2 {
+		t.Fatalf("the seal has left %d of %d bytes, and %d pending removals", live, before, e.index.RemovalCount())
 	}
 	return e, logs
 }
@@ -38,8 +39,8 @@ func checkNoRecordKeys(t *testing.T, e *Engine) {
 			return false, nil
 		}))
 	}
-	if live := e.Stats().LiveBytes; live != 0 || e.index.removalCount() != 0 {
-		t.Errorf("%d live bytes and %d pending removals are left", live, e.index.removalCount())
+	if live := e.Stats().LiveBytes; live != 0 || e.index.RemovalCount() != 0 {
+		t.Errorf("%d live bytes and %d pending removals are left", live, e.index.RemovalCount())
 	}
 }
 
@@ -132,7 +133,7 @@ func TestLogWithAPendingRemovalIsCompactedByKey(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) {
 				manual(o)
-				o.indexLimits = indexLimits{sectionRuns: 4} // every deletion leaves a pending removal
+				o.indexLimits = index.Limits{SectionRuns: 4} // every deletion leaves a pending removal
 			})
 			l := logWith(t, e, 1, byKey)
 			for range 3 {
@@ -179,8 +180,8 @@ func TestUnreadableLogDoesNotHoldUpOtherRemovals(t *testing.T) {
 				malformed := rawKey{indexkey.OfOffset(nil, indexkey.Run, broken, 1000), []byte{0xff}}
 				return errors.Join(ingestRaw(e.index, malformed), e.seal.completeRemovals())
 			})
-			if !errors.Is(err, indexkey.ErrMalformed) || e.seal.newChange().pendingRemoval(broken) != removalLog || e.seal.newChange().pendingRemoval(other) != removalNone {
-				t.Errorf("%d removals are pending: %v", e.index.removalCount(), err)
+			if !errors.Is(err, indexkey.ErrMalformed) || e.seal.newChange().PendingRemoval(broken) != index.RemovalLog || e.seal.newChange().PendingRemoval(other) != index.RemovalNone {
+				t.Errorf("%d removals are pending: %v", e.index.RemovalCount(), err)
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -27,10 +28,10 @@ func suspendUpkeep(e *Engine) {
 func finishUpkeep(t testing.TB, e *Engine) {
 	t.Helper()
 	must(t, e.seal.runJob(func() (err error) {
-		for err == nil && e.index.removalCount() > 0 {
+		for err == nil && e.index.RemovalCount() > 0 {
 			err = e.seal.completeRemovals()
 		}
-		for err == nil && e.index.summariesDue() {
+		for err == nil && e.index.SummariesDue() {
 			err = e.seal.summarize()
 		}
 		return err
@@ -40,7 +41,7 @@ func finishUpkeep(t testing.TB, e *Engine) {
 func checkSummaries(t testing.TB, e *Engine) {
 	t.Helper()
 	must(t, e.seal.runJob(func() error {
-		difference, err := e.index.compareSummaries()
+		difference, err := e.index.CompareSummaries()
 		if difference != "" {
 			t.Error(difference)
 		}
@@ -56,7 +57,7 @@ func checkSize(t testing.TB, l *Log) {
 		start, sealed, entries := l.start, l.sealed, l.unsealed.entries
 		l.mu.Unlock()
 		want := payloadBytes(entries[search(entries, start):])
-		err := l.e.index.runs(l.id, start, sealed, func(r *stored.Run) (bool, error) { want += r.Bytes; return true, nil })
+		err := l.e.index.Runs(l.id, start, sealed, func(r *stored.Run) (bool, error) { want += r.Bytes; return true, nil })
 		if size := l.Size(); size != want {
 			t.Errorf("log %s has the size %d, and its runs %d", l.id, size, want)
 		}
@@ -88,21 +89,21 @@ func checkFirstSegment(t testing.TB, l *Log) {
 	l.mu.Lock()
 	r := &retention{segmentWalk: newSegmentWalk(l), logStart: l.start, incarnation: l.incarnation}
 	l.mu.Unlock()
-	first := l.e.index.firstSegmentOf(l.id)
+	first := l.e.index.FirstSegmentOf(l.id)
 	if !r.isValid(first) {
 		return
 	}
-	r.upTo = first.next
+	r.upTo = first.Next
 	r.ended = func() bool { return false }
 	must(t, r.run())
-	if r.segment.Bytes-r.below != first.bytes || r.segment.MaxTime != first.maxTime {
+	if r.segment.Bytes-r.below != first.Bytes || r.segment.MaxTime != first.MaxTime {
 		t.Errorf("log %s has the first segment %+v with %d deleted bytes, but %+v is stored", l.id, r.segment, r.below, first)
 	}
 }
 
 func smallSections(o *Options) {
 	manual(o)
-	o.indexLimits = indexLimits{sectionRuns: 4, changeRuns: 8}
+	o.indexLimits = index.Limits{SectionRuns: 4, ChangeRuns: 8}
 }
 
 // appendRunsTo gives each log n more runs of one batch, whose timestamp in seconds is its offset.
@@ -137,7 +138,7 @@ func TestGrowingLogGetsASummaryThatFollowsIt(t *testing.T) {
 			checkSummaries(t, e)
 			checkSize(t, l)
 		}
-		if e.Stats().SortedFiles == 0 || !e.index.hasSummary(l.id) {
+		if e.Stats().SortedFiles == 0 || !e.index.HasSummary(l.id) {
 			t.Error("the small files were not merged, or the summary is gone")
 		}
 	})
@@ -176,7 +177,7 @@ func TestSummariesAreDiscardedAfterAnOlderReleaseHasChangedRuns(t *testing.T) {
 			closeEngine(t, e)
 			for range 2 { // the summary of the first log must not make the keys of the other one valid again
 				e = w.open(smallSections)
-				if kept := e.index.hasSummary(other.id); kept != (change == nil) {
+				if kept := e.index.HasSummary(other.id); kept != (change == nil) {
 					t.Errorf("after %s: the summary is kept: %v", name, kept)
 				}
 				l, _ = e.Log(l.id)

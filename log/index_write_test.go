@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 func TestIndexManifestLevelsOff(t *testing.T) {
@@ -15,7 +16,7 @@ func TestIndexManifestLevelsOff(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(manual)
-		dir := filepath.Join(testDir, indexDir)
+		dir := filepath.Join(testDir, index.DirName)
 		manifests := map[string]bool{}
 		for len(manifests) < 3 {
 			for range 50 {

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 var flagIOErrors = flag.String("log.io-errors", "", "K/N: divide the cases of the I/O error test into N parts, and run part K instead of a sample")
@@ -653,7 +654,7 @@ func (r *ioRun) closeAndLoseIndex() {
 	r.note("close", r.e.Close())
 	r.in.setActivity(outer)
 	r.crash(100)
-	must(r.t, r.w.mem.RemoveAll(filepath.Join(testDir, indexDir)))
+	must(r.t, r.w.mem.RemoveAll(filepath.Join(testDir, index.DirName)))
 }
 
 // finish repairs the disk and checks that the engine has recovered completely.

@@ -151,7 +151,7 @@ func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error 
 			}
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
-			start, err := j.e.index.logStart(m.log)
+			start, err := j.e.index.LogStart(m.log)
 			if err != nil {
 				return err
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/compaction"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -226,7 +227,7 @@ func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
 					continue
 				}
 				if rng.IntN(2) == 0 {
-					must(t, clone.RemoveAll(filepath.Join(testDir, indexDir)))
+					must(t, clone.RemoveAll(filepath.Join(testDir, index.DirName)))
 				}
 				e, again := k.openOn(w.on(clone))
 				if got, _, _ := lastValues(t, again); !maps.Equal(got, want) || again.Ends().Next != l.Ends().Next {

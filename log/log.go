@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/producer"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -218,8 +219,8 @@ func (l *Log) Size() int64 {
 	start, bound, entries := l.start, l.sealed, l.unsealed.entries
 	l.mu.Unlock()
 	var sealed int64
-	err := retryRepaired(func() (err error) {
-		sealed, err = l.e.index.size(l.id, start, bound)
+	err := index.RetryRepaired(func() (err error) {
+		sealed, err = l.e.index.Size(l.id, start, bound)
 		return err
 	})
 	if err != nil {
@@ -250,7 +251,7 @@ func (l *Log) load() error {
 	if l.state != nil {
 		return nil
 	}
-	s, err := l.e.index.state(l.id)
+	s, err := l.e.index.State(l.id)
 	if err != nil {
 		// The engine must fail, because many callers return no error. Their result "no epoch" or "no producer" would be
 		// believed: a follower would skip its divergence check, for example.

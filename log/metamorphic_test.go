@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -107,7 +108,7 @@ func (l *modelLog) advance(to offset) {
 	l.dropLinks()
 }
 
-// firstSegment is how many batches the first segment has.
+// index.FirstSegment is how many batches the first segment has.
 func (l *modelLog) firstSegment(cfg *LogConfig) (n int, s modelSegment, newest int64) {
 	if k, ok := l.linkOf(l.batches[0]); ok {
 		return l.firstLinked(k)
@@ -200,7 +201,7 @@ type simulation struct {
 	rng     *rand.Rand
 	options func(*Options)
 	cfg     LogConfig // of all logs, but for the time of a retention
-	limits  indexLimits
+	limits  index.Limits
 	e       *Engine
 	now     model
 	// maybe are the states that a crash may leave, oldest first: what was durable last, and after each operation since.
@@ -245,7 +246,7 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 						t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
 					}
 					if seed%4 != 3 { // with changeRuns 0, every deletion leaves a pending removal
-						s.limits = indexLimits{sectionRuns: 1 + int(seed%3), changeRuns: int(seed % 4)}
+						s.limits = index.Limits{SectionRuns: 1 + int(seed%3), ChangeRuns: int(seed % 4)}
 					}
 					if strings.HasPrefix(name, "imported") {
 						s.importLogs()
@@ -697,7 +698,7 @@ func (s *simulation) loseIndex() {
 	s.reopen()
 	before := s.dump()
 	s.stop()
-	if err := s.w.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+	if err := s.w.mem.RemoveAll(filepath.Join(testDir, index.DirName)); err != nil {
 		s.t.Fatal(err)
 	}
 	// The second shutdown has sealed one more file, which holds only its first frame.

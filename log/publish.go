@@ -22,7 +22,7 @@ type changes struct {
 	untiered  bool   // records have left the object store
 	deleted   bool   // the log was deleted, so its data in older files is obsolete
 	dropped   bool   // records that are in this file were deleted
-	retention bool   // the limits changed, perhaps before this file; see storedRetention
+	retention bool   // the limits changed, perhaps before this file; see stored.Retention
 	state     bool   // epochs or producers changed
 	restored  bool   // a rebuild has replaced the aborted transactions with those of a checkpoint
 }

@@ -189,7 +189,7 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,
-		truncations: l.truncations, changes: l.e.index.changeCount(), holes: l.rare().holes, remainingBytes: r.MaxBytes,
+		truncations: l.truncations, changes: l.e.index.ChangeCount(), holes: l.rare().holes, remainingBytes: r.MaxBytes,
 	}
 	return nil
 }

@@ -255,9 +255,9 @@ func (c *readChecker) extentsIn(id uint32) (extents []stored.Extent, err error) 
 	if info == nil {
 		return extents, nil
 	}
-	runs, err := c.e.index.runsIn(map[uint32]*catalog.File{id: info})
+	runs, err := c.e.index.RunsIn(map[uint32]*catalog.File{id: info})
 	for _, r := range runs {
-		extents = append(extents, stored.Extent{Log: r.log, First: r.Base, Last: r.Last})
+		extents = append(extents, stored.Extent{Log: r.Log, First: r.Base, Last: r.Last})
 	}
 	return extents, c.e.handleIndexError(err)
 }

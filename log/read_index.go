@@ -31,7 +31,7 @@ func (c *collector) addIndexed(from offset) error {
 		from = e.Last + 1
 	}
 	sequential := c.follows(c.r.Cursor)
-	return c.l.e.index.entries(c.l.id, from, upTo, func(e *stored.Entry) (bool, error) {
+	return c.l.e.index.Entries(c.l.id, from, upTo, func(e *stored.Entry) (bool, error) {
 		if !c.full {
 			valid, err := c.l.e.validPart(e, c.bound)
 			if err != nil || valid == nil {

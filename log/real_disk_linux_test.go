@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // diskEngine is an engine in a real directory, whose background jobs the test runs.
@@ -107,7 +108,7 @@ func TestCopiesWithHardLinksAreIndependent(t *testing.T) {
 			e.stop()
 		}
 		eachFile(t, original, func(path string) error {
-			if running && filepath.Base(filepath.Dir(path)) == indexDir { // a compaction may be changing it
+			if running && filepath.Base(filepath.Dir(path)) == index.DirName { // a compaction may be changing it
 				return nil
 			}
 			to := linked + strings.TrimPrefix(path, original)

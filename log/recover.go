@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -27,7 +28,7 @@ func (e *Engine) recover(ctx context.Context) error {
 		}
 	}
 	wal := filepath.Join(e.dir, walDir)
-	for _, dir := range []string{wal, filepath.Join(e.dir, indexDir)} {
+	for _, dir := range []string{wal, filepath.Join(e.dir, index.DirName)} {
 		if err := e.fs.MkdirAll(dir); err != nil {
 			return err
 		}
@@ -129,7 +130,7 @@ func (u *unlinker) createdByStart(f catalog.File) bool {
 	return s.first != nil && s.first.Reason == format.EndRecovered
 }
 
-// openIndex opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
+// index.Open opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
 // which the replay of all files then rebuilds.
 func (e *Engine) openIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	reason, err := e.fs.ReadFile(filepath.Join(e.dir, rebuildMarker))
@@ -137,7 +138,7 @@ func (e *Engine) openIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	case err == nil && string(reason) == interruptedReason && !e.opts.AcceptCorruption:
 		e.resumed = &groupID{} // loadIndex sets it, or fails
 	case err == nil:
-		if err := e.rebuildIndex(fmt.Errorf("%w: %s", errIndexLost, reason)); err != nil {
+		if err := e.rebuildIndex(fmt.Errorf("%w: %s", index.ErrLost, reason)); err != nil {
 			return stored.EngineState{}, err
 		}
 	case !errors.Is(err, fs.ErrNotExist):
@@ -145,9 +146,9 @@ func (e *Engine) openIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	}
 	state, err := e.tryIndex(ids, sorted)
 	if err == nil {
-		err = e.tables.verifySmall(e.opts.verifiedIndexBytes)
+		err = e.tables.VerifySmall(e.opts.verifiedIndexBytes)
 	}
-	if !errors.Is(err, errIndexLost) {
+	if !errors.Is(err, index.ErrLost) {
 		return state, err
 	}
 	return e.replaceIndex(err, ids, sorted)
@@ -168,7 +169,7 @@ func (e *Engine) checkIndex(state stored.EngineState, ids, sorted []uint32, loss
 	}
 	if d.lost != nil {
 		if err := loss.acceptLostEnd(d.lost); err != nil {
-			return state, fmt.Errorf("%w (or the index is not that of these files: then remove %s)", err, filepath.Join(e.dir, indexDir))
+			return state, fmt.Errorf("%w (or the index is not that of these files: then remove %s)", err, filepath.Join(e.dir, index.DirName))
 		}
 	}
 	return e.replaceIndex(d.reason, ids, sorted)
@@ -177,7 +178,7 @@ func (e *Engine) checkIndex(state stored.EngineState, ids, sorted []uint32, loss
 // replaceIndex opens an empty index in place of the current one.
 func (e *Engine) replaceIndex(reason error, ids, sorted []uint32) (stored.EngineState, error) {
 	if e.index != nil {
-		_ = e.index.close()
+		_ = e.index.Close()
 		e.index = nil
 	}
 	if err := e.rebuildIndex(reason); err != nil {
@@ -195,16 +196,16 @@ func (e *Engine) rebuildIndex(reason error) error {
 	if err := e.dropIndex(reason); err != nil {
 		return err
 	}
-	return e.fs.MkdirAll(filepath.Join(e.dir, indexDir))
+	return e.fs.MkdirAll(filepath.Join(e.dir, index.DirName))
 }
 
 func (e *Engine) tryIndex(ids, sorted []uint32) (stored.EngineState, error) {
-	x, err := openIndex(indexConfig{
-		fs: e.fs, dir: e.dir, cacheBytes: e.opts.IndexCacheBytes, openFiles: e.opts.IndexOpenFiles, compactions: e.opts.CopyJobs,
-		limits: e.opts.indexLimits, task: e.background.index, written: &e.counts.written[causeIndex], tables: &e.tables,
-		errClosed:    asStorageError(ErrClosed),
-		onCorruption: func(err error) { _ = e.handleIndexError(err) },
-		onFailure: func(cause error) error {
+	x, err := index.Open(index.Config{
+		FS: e.fs, Dir: e.dir, CacheBytes: e.opts.IndexCacheBytes, OpenFiles: e.opts.IndexOpenFiles, Compactions: e.opts.CopyJobs,
+		Limits: e.opts.indexLimits, Task: e.background.index, Written: &e.counts.written[causeIndex], Tables: &e.tables,
+		ErrClosed:    asStorageError(ErrClosed),
+		OnCorruption: func(err error) { _ = e.handleIndexError(err) },
+		OnFailure: func(cause error) error {
 			e.fail(fmt.Errorf("index: %w", cause))
 			return e.Failed()
 		},
@@ -214,8 +215,8 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	}
 	e.index = x
 	state, err := e.loadIndex(ids, sorted)
-	if err != nil && !diskio.IsDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, errRetry) {
-		err = fmt.Errorf("%w: %w", errIndexLost, err)
+	if err != nil && !diskio.IsDisk(err) && !errors.Is(err, ErrNewerFormat) && !errors.Is(err, index.ErrRetry) {
+		err = fmt.Errorf("%w: %w", index.ErrLost, err)
 	}
 	return state, err
 }
@@ -225,12 +226,12 @@ var errOtherDirectory = errors.New("the index belongs to another directory")
 // loadIndex reads a few dozen bytes for each file and each log. Everything else is read from the index when it is needed.
 func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err error) {
 	if e.resumed != nil {
-		e.resumed.sourceWAL, e.resumed.file, err = e.index.rebuildProgress()
+		e.resumed.sourceWAL, e.resumed.file, err = e.index.RebuildProgress()
 	}
 	if err != nil {
 		return state, err
 	}
-	state, found, err := e.index.loadEngineState()
+	state, found, err := e.index.LoadEngineState()
 	if err != nil || !found {
 		return state, err
 	}
@@ -241,7 +242,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err 
 		return state, fmt.Errorf("%w: index version %d", ErrNewerFormat, state.Version)
 	}
 	if state.Version < e.opts.Directory.indexVersion() {
-		return state, fmt.Errorf("%w: it has the older version %d", errIndexLost, state.Version)
+		return state, fmt.Errorf("%w: it has the older version %d", index.ErrLost, state.Version)
 	}
 	if state.Sealed == 0 && e.opts.Directory.Imported() && e.resumed == nil {
 		return state, errors.New("the index build was interrupted") // replay.insertTable needs an empty one
@@ -249,7 +250,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err 
 	if err := e.loadFiles(ids, sorted); err != nil {
 		return state, err
 	}
-	err = e.index.loadLogs(func(id tp, m *stored.Meta) {
+	err = e.index.LoadLogs(func(id tp, m *stored.Meta) {
 		e.logs[id] = e.logOf(id, m)
 		e.logs[id].since.lastChange = state.Sealed
 		e.sorted.invalidate()
@@ -257,13 +258,13 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (state stored.EngineState, err 
 	if err != nil {
 		return state, err
 	}
-	return state, errors.Join(e.loadHoles(), e.loadDeletedPrefixes(), e.loadTiered(), e.loadRetention(), e.index.loadBookkeeping(e.seal.catalog.Infos))
+	return state, errors.Join(e.loadHoles(), e.loadDeletedPrefixes(), e.loadTiered(), e.loadRetention(), e.index.LoadBookkeeping(e.seal.catalog.Infos))
 }
 
 // loadDeletedPrefixes loads rareState.deletedPrefix of each log (see segments.go). It ignores a value that was stored
 // for another log start offset: an older release, which does not know these keys, has advanced the offset since.
 func (e *Engine) loadDeletedPrefixes() error {
-	return e.index.loadDeletedPrefixes(func(id tp, start offset, prefix *stored.Segment) {
+	return e.index.LoadDeletedPrefixes(func(id tp, start offset, prefix *stored.Segment) {
 		if l := e.logs[id]; l != nil && l.start == start {
 			l.mutableRare().deletedPrefix = prefix
 		}
@@ -272,7 +273,7 @@ func (e *Engine) loadDeletedPrefixes() error {
 
 // loadTiered loads the tiered range of each log.
 func (e *Engine) loadTiered() error {
-	return e.index.loadTiered(func(id tp, t *tieredRange) {
+	return e.index.LoadTiered(func(id tp, t *index.Tiered) {
 		if l := e.logs[id]; l != nil {
 			l.mutableRare().tiered = (*Tiered)(t)
 		}
@@ -281,7 +282,7 @@ func (e *Engine) loadTiered() error {
 
 // loadRetention sets the stored retention of each log. It ignores the key of an earlier incarnation, which an older release has left.
 func (e *Engine) loadRetention() error {
-	return e.index.loadRetention(func(id tp, incarnation uint64, limits storedRetention) {
+	return e.index.LoadRetention(func(id tp, incarnation uint64, limits stored.Retention) {
 		if l := e.logs[id]; l != nil && l.incarnation == incarnation {
 			l.expiry.stored = unique.Make(limits)
 		}
@@ -300,7 +301,7 @@ func (e *Engine) logOf(id tp, m *stored.Meta) *Log {
 }
 
 func (e *Engine) loadFiles(ids, sorted []uint32) error {
-	orphans, err := e.index.loadFiles(func(f *catalog.File) {
+	orphans, err := e.index.LoadFiles(func(f *catalog.File) {
 		f.ClampTimes(e.env.Clock.Now())
 		e.seal.catalog.Put(f)
 		if f.Kind != format.FileLinked && !f.ExistsIn(ids, sorted) {
@@ -314,7 +315,7 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 }
 
 func (e *Engine) loadHoles() error {
-	holes, err := e.index.holes()
+	holes, err := e.index.Holes()
 	for id, ofLog := range holes {
 		if l := e.logs[id]; l != nil {
 			for _, h := range ofLog {
@@ -373,7 +374,7 @@ func (r *replay) startNewFile(ids []uint32) error {
 // removes the file that the index has named so far, or the next startup would report that one as missing. The state is
 // read again because the replay may have sealed files.
 func (r *replay) storeNewestFile(id uint32) error {
-	state, err := r.e.index.engineState()
+	state, err := r.e.index.EngineState()
 	if err != nil {
 		return err
 	}

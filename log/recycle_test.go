@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // fill appends until n files have been sealed.
@@ -99,7 +100,7 @@ func TestDeadFileIsRecycled(t *testing.T) {
 						t.Fatalf("%s: %+v %v", name, dump, err)
 					}
 					if lose {
-						if err := clone.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+						if err := clone.mem.RemoveAll(filepath.Join(testDir, index.DirName)); err != nil {
 							t.Fatal(err)
 						}
 					}

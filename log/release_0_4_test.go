@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // Release 0.4.0 wrote the fixture, and lost power. It has sorted, sealed, unsealed and spare files, and these logs:
@@ -24,7 +25,7 @@ func TestDirectoryOfRelease040Opens(t *testing.T) {
 			t.Fatalf("verify: %v, %v", report.Problems, err)
 		}
 		if loseIndex {
-			must(t, os.RemoveAll(filepath.Join(dir, indexDir)))
+			must(t, os.RemoveAll(filepath.Join(dir, index.DirName)))
 		}
 		for start := range 2 {
 			d, err := OpenDirectory(machine, dir, 1)

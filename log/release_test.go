@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // unpackRelease unpacks a data directory that an older release left after a power failure. It has three logs: one that
@@ -56,7 +57,7 @@ func TestDirectoryOfOlderReleaseOpens(t *testing.T) {
 	for _, loseIndex := range []bool{false, true} {
 		dir, written := unpackRelease(t, "wal1-index3-meta1.tar.gz")
 		if loseIndex {
-			if err := os.RemoveAll(filepath.Join(dir, indexDir)); err != nil {
+			if err := os.RemoveAll(filepath.Join(dir, index.DirName)); err != nil {
 				t.Fatal(err)
 			}
 		}

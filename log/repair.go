@@ -2,6 +2,7 @@ package log
 
 import (
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
@@ -16,10 +17,10 @@ func (l *Log) repairTransactions(force bool) {
 	if l.Ends().Written == 0 {
 		return
 	}
-	if err := retryRepaired(func() error { return l.repairOpen(nil) }); err != nil {
+	if err := index.RetryRepaired(func() error { return l.repairOpen(nil) }); err != nil {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
-	if err := retryRepaired(func() error { return l.repairAborted(force) }); err != nil {
+	if err := index.RetryRepaired(func() error { return l.repairAborted(force) }); err != nil {
 		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.handleIndexError(err))
 	}
 }

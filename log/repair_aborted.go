@@ -28,18 +28,18 @@ func (l *Log) repairAborted(force bool) error {
 		return err
 	}
 	first := offset(-1)
-	err = e.index.eachAbortMarker(l.id, 0, end, func(marker offset) (bool, error) {
+	err = e.index.EachAbortMarker(l.id, 0, end, func(marker offset) (bool, error) {
 		first = marker
 		return false, nil
 	})
 	if err != nil || first < 0 {
 		return err
 	}
-	if _, checked, err := e.index.cleanedFiles(l.id, nil); err != nil || checked && !force {
+	if _, checked, err := e.index.CleanedFiles(l.id, nil); err != nil || checked && !force {
 		return err
 	}
 	return e.seal.runJob(func() error {
-		files, _, err := e.index.cleanedFiles(l.id, nil)
+		files, _, err := e.index.CleanedFiles(l.id, nil)
 		if err != nil {
 			return err
 		}
@@ -47,8 +47,8 @@ func (l *Log) repairAborted(force bool) error {
 		if err := change.dropAbortedWithoutMarker(l.id, first, end); err != nil {
 			return err
 		}
-		if change.hasKeys() {
-			if err := change.apply(); err != nil {
+		if change.HasKeys() {
+			if err := change.Apply(); err != nil {
 				return err
 			}
 		}
@@ -67,10 +67,10 @@ func (l *Log) repairAborted(force bool) error {
 
 // extendChecked adds a file to a log's record when its cleaned runs are committed, provided that the log's earlier ones are checked.
 func (b *indexChange) extendChecked(id tp, file uint32) error {
-	files, checked, err := b.s.e.index.cleanedFiles(id, b.s.checked[id])
+	files, checked, err := b.s.e.index.CleanedFiles(id, b.s.checked[id])
 	if err == nil && checked {
 		delete(b.s.checked, id)
-		b.setChecked(id, append(files, file))
+		b.SetChecked(id, append(files, file))
 	}
 	return err
 }
@@ -79,7 +79,7 @@ func (b *indexChange) extendChecked(id tp, file uint32) error {
 func (b *indexChange) storeChecked() {
 	for id, files := range b.s.checked {
 		if b.s.e.lookup(id) != nil {
-			b.setChecked(id, files)
+			b.SetChecked(id, files)
 		}
 	}
 	b.s.checked = nil
@@ -88,7 +88,7 @@ func (b *indexChange) storeChecked() {
 // dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
 func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
 	var entries []stored.Entry
-	err := b.s.e.index.entries(id, from, to, func(e *stored.Entry) (bool, error) {
+	err := b.s.e.index.Entries(id, from, to, func(e *stored.Entry) (bool, error) {
 		entries = append(entries, *e)
 		return true, nil
 	})
@@ -103,10 +103,10 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []stored.Entry
 	if from >= to {
 		return nil
 	}
-	return b.s.e.index.eachAbortMarker(id, from, to, func(marker offset) (bool, error) {
+	return b.s.e.index.EachAbortMarker(id, from, to, func(marker offset) (bool, error) {
 		removed, err := b.markers.isRemoved(b.s.e, entries, marker)
 		if err == nil && removed {
-			b.deleteAborted(id, marker)
+			b.DeleteAborted(id, marker)
 		}
 		return true, err
 	})

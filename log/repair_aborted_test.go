@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -51,7 +52,7 @@ func TestMarkersAreReadOnce(t *testing.T) {
 	repairReads("repaired", 0, 0)
 
 	closeEngine(t, l.e)
-	must(t, w.mem.RemoveAll(testDir+"/"+indexDir))
+	must(t, w.mem.RemoveAll(testDir+"/"+index.DirName))
 	rebuild := bytesRead(meter, func() { l, _ = w.open(rewriting).Log(l.id) })
 	if rebuild > 16<<20 {
 		t.Errorf("the index rebuild read %d bytes for a log with %d", rebuild, size)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -18,7 +19,7 @@ import (
 
 // incompleteRun is a run that extends beyond the end of its truncated or missing file.
 type incompleteRun struct {
-	logRun
+	index.LogRun
 	intact stored.Run // the entries that are still in the file
 	lost   stored.Hole
 }
@@ -29,7 +30,7 @@ func (c *incompleteRun) corruption(e *Engine) *CorruptionError {
 		cause = errFileGone
 	}
 	return &CorruptionError{
-		File: e.filePath(c.lost.Kind, c.File), Position: c.lost.Pos, Known: true, Log: c.log, First: c.lost.First, Last: c.lost.Last,
+		File: e.filePath(c.lost.Kind, c.File), Position: c.lost.Pos, Known: true, Log: c.Log, First: c.lost.First, Last: c.lost.Last,
 		Detail: cause.Error(),
 	}
 }
@@ -41,14 +42,14 @@ func (r *replay) findIncompleteRuns(sizes map[uint32]int64) (incomplete []incomp
 	for id := range sizes {
 		files[id] = r.e.seal.catalog.Infos[id]
 	}
-	runs, err := r.e.index.runsIn(files)
+	runs, err := r.e.index.RunsIn(files)
 	if err != nil {
 		return nil, err
 	}
 	for _, x := range runs {
 		size := sizes[x.File]
-		c := incompleteRun{logRun: x}
-		err := r.e.index.entries(x.log, x.Base, x.Last+1, func(e *stored.Entry) (bool, error) {
+		c := incompleteRun{LogRun: x}
+		err := r.e.index.Entries(x.Log, x.Base, x.Last+1, func(e *stored.Entry) (bool, error) {
 			if int64(e.Pos)+int64(e.Length) <= size {
 				c.intact.Add(e)
 				return true, nil
@@ -73,16 +74,16 @@ func (r *replay) markIncompleteRuns(incomplete []incompleteRun) error {
 	}
 	change := r.e.seal.newChange()
 	for _, c := range incomplete {
-		change.setHole(c.log, &c.lost)
-		change.removeRun(c.log, &c.Run)
-		change.deleteEntries(c.log, c.lost.First, c.Last)
-		change.addRun(c.log, &c.intact)
-		if l := r.e.lookup(c.log); l != nil {
+		change.SetHole(c.Log, &c.lost)
+		change.RemoveRun(c.Log, &c.Run)
+		change.DeleteEntries(c.Log, c.lost.First, c.Last)
+		change.AddRun(c.Log, &c.intact)
+		if l := r.e.lookup(c.Log); l != nil {
 			l.addHole(c.lost)
 		}
 	}
-	change.setFiles()
-	if err := change.apply(); err != nil {
+	change.SetFiles()
+	if err := change.Apply(); err != nil {
 		return err
 	}
 	change.updateCatalog()
@@ -169,17 +170,17 @@ func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
 			h.First = x.First
 			h.Last = x.Last
 			l.addHole(h)
-			change.setHole(l.id, &h)
+			change.SetHole(l.id, &h)
 		}
 		l.mu.Unlock()
 		if err != nil {
 			return err
 		}
 	}
-	if !change.hasKeys() {
+	if !change.HasKeys() {
 		return nil
 	}
-	return change.apply()
+	return change.Apply()
 }
 
 // lostOffsets returns the offsets of a log that no entry, hole or claim accounts for. The log's lock is held.
@@ -198,7 +199,7 @@ func (r *replay) lostOffsets(l *Log) (lost []stored.Extent, err error) {
 		wasLinked = linked
 		return true, nil
 	}
-	if err := r.e.index.entries(l.id, l.start, l.sealed, add); err != nil {
+	if err := r.e.index.Entries(l.id, l.start, l.sealed, add); err != nil {
 		return nil, err
 	}
 	for _, h := range l.rare().holes {

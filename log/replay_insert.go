@@ -78,7 +78,7 @@ func (x *runBatch) appendRuns(f *sortedFile, runs []int) {
 			sum.Add(&f.entries[i][k])
 		}
 		sum.RunOrigin = t.RunOrigin
-		x.change.addRun(t.log, &sum)
+		x.change.AddRun(t.log, &sum)
 		x.appended[t.log] = append(x.appended[t.log], f.entries[i])
 	}
 }
@@ -98,16 +98,16 @@ func (r *replay) ingestBatch() error {
 	r.batch = runBatch{}
 	for _, id := range slices.SortedFunc(maps.Keys(batch.appended), tp.Compare) {
 		for _, entries := range batch.appended[id] {
-			b.addEntries(id, entries)
+			b.AddEntries(id, entries)
 		}
 		l := r.e.lookup(id)
 		l.mu.Lock()
 		m := l.meta()
 		l.mu.Unlock()
-		b.setMeta(id, m.Encode())
+		b.SetMeta(id, m.Encode())
 	}
 	if !r.e.opts.AcceptCorruption {
-		b.setRebuildProgress(r.inserted.sourceWAL, r.inserted.file)
+		b.SetRebuildProgress(r.inserted.sourceWAL, r.inserted.file)
 	}
 	r.e.seal.worker.Resume()
 	if err := b.commit(); err != nil {

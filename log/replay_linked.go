@@ -66,29 +66,29 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 		}
 		e.logs[l.id] = e.logOf(l.id, &l.meta)
 		e.sorted.invalidate()
-		b.setMeta(l.id, l.meta.Encode())
-		b.setState(l.id, l.state, false)
+		b.SetMeta(l.id, l.meta.Encode())
+		b.SetState(l.id, l.state, false)
 		aborted := l.aborted
 		for _, f := range files {
 			dead := e.linked.state(f.File) == linkDead
 			if !dead {
-				b.infos[f.File] = f.info()
-				b.setEntry(l.id, &f.Entry)
-				b.addRun(l.id, &stored.Run{Base: f.Base, Last: f.Last, File: f.File, Bytes: int64(f.Length), MaxTime: f.MaxTime, RunOrigin: stored.RunOrigin{Cleaned: f.cleaned}})
+				b.Infos[f.File] = f.info()
+				b.SetEntry(l.id, &f.Entry)
+				b.AddRun(l.id, &stored.Run{Base: f.Base, Last: f.Last, File: f.File, Bytes: int64(f.Length), MaxTime: f.MaxTime, RunOrigin: stored.RunOrigin{Cleaned: f.cleaned}})
 			}
 			// A file is unlinked only after a checkpoint has recorded which of its markers still count.
 			needed := !dead || exists(f.File)
 			for ; len(aborted) > 0 && aborted[0].Last <= f.Last; aborted = aborted[1:] {
 				if needed {
-					b.setAborted(l.id, &aborted[0])
+					b.SetAborted(l.id, &aborted[0])
 				}
 			}
 		}
 	}
-	b.setFiles()
+	b.SetFiles()
 	b.storeEngineState(stored.EngineState{})
 	b.updateCatalog()
-	return b.apply()
+	return b.Apply()
 }
 
 // checkMissingLinks reports the missing linked files in which a log still has records, and turns those records into

@@ -113,14 +113,14 @@ func (r *replay) survey() error {
 		s.surveyed = files.next()
 		r.countFile()
 		if s.surveyed != nil && s != r.chain[len(r.chain)-1] {
-			b.setSurvey(s.id, r.validEnd(s), s.surveyed)
+			b.SetSurvey(s.id, r.validEnd(s), s.surveyed)
 			surveys++
 		}
 		if surveys < surveysPerChange {
 			continue
 		}
 		r.hasRebuildKeys = true
-		err := b.apply()
+		err := b.Apply()
 		if err != nil {
 			return err
 		}

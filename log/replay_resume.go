@@ -57,10 +57,10 @@ func (r *replay) markResumable() error {
 	}
 	r.hasRebuildKeys = true
 	b := r.e.seal.newChange()
-	b.setRebuildProgress(0, 0)
-	b.setRebuildDigest(r.digest)
+	b.SetRebuildProgress(0, 0)
+	b.SetRebuildDigest(r.digest)
 	b.storeEngineState(stored.EngineState{})
-	return b.apply()
+	return b.Apply()
 }
 
 // computeDigest sets replay.digest to a hash of the valid sorted files, the incarnations and the erasure lists. It follows prepare, when
@@ -103,7 +103,7 @@ func (r *replay) checkResumed() error {
 	if r.e.resumed == nil {
 		return nil
 	}
-	digest, err := r.e.index.rebuildDigest()
+	digest, err := r.e.index.RebuildDigest()
 	if err != nil {
 		return err
 	}
@@ -140,17 +140,17 @@ func (r *replay) skipSealed() []*scanner {
 // loadSurveys sets scanner.surveyed for the files that an earlier attempt has surveyed, and returns the others.
 func (r *replay) loadSurveys() (rest []*scanner, err error) {
 	for _, s := range r.chain {
-		survey, err := r.e.index.survey(s.id)
+		survey, err := r.e.index.Survey(s.id)
 		if err != nil {
 			return nil, err
 		}
 		r.hasRebuildKeys = r.hasRebuildKeys || survey != nil
 		end := r.validEnd(s)
-		if survey == nil || survey.end != end || s.size < end || r.e.opts.AcceptCorruption {
+		if survey == nil || survey.End != end || s.size < end || r.e.opts.AcceptCorruption {
 			rest = append(rest, s)
 			continue
 		}
-		s.surveyed = append(s.surveyed, survey.positions...)
+		s.surveyed = append(s.surveyed, survey.Positions...)
 	}
 	return rest, nil
 }
@@ -161,6 +161,6 @@ func (r *replay) removeRebuildKeys() error {
 		return nil
 	}
 	b := r.e.seal.newChange()
-	b.deleteRebuildKeys()
-	return b.apply()
+	b.DeleteRebuildKeys()
+	return b.Apply()
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -111,14 +112,14 @@ func TestInterruptedRebuildResumes(t *testing.T) {
 }
 
 func rebuildProgressOf(t *testing.T, w *world) string {
-	x, err := inspectIndex(w.mem, testDir)
+	x, err := index.Inspect(w.mem, testDir)
 	if err != nil {
 		return ""
 	}
-	state, _ := x.engineState()
+	state, _ := x.EngineState()
 	var group groupID
-	group.sourceWAL, group.file, _ = x.rebuildProgress()
-	must(t, x.close())
+	group.sourceWAL, group.file, _ = x.RebuildProgress()
+	must(t, x.Close())
 	return fmt.Sprint(state.Sealed, group)
 }
 

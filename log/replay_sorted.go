@@ -372,13 +372,13 @@ func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 func (r *replay) dropRevivedAborted() error {
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
-		err := r.e.index.eachAborted(x.Log, x.First, x.Last+1, func(a AbortedTxn) (bool, error) {
+		err := r.e.index.EachAborted(x.Log, x.First, x.Last+1, func(a AbortedTxn) (bool, error) {
 			marker := a.Last
 			// After a truncation the offsets may belong to a new transaction. If corruption has destroyed its marker,
 			// its records must stay aborted. So the entry is dropped only if the whole transaction lies in cleaned
 			// runs, which have no aborted records.
 			cleaned := true
-			err := r.e.index.runs(x.Log, a.First, marker+1, func(o *stored.Run) (bool, error) {
+			err := r.e.index.Runs(x.Log, a.First, marker+1, func(o *stored.Run) (bool, error) {
 				cleaned = o.Cleaned
 				return cleaned, nil
 			})
@@ -391,10 +391,10 @@ func (r *replay) dropRevivedAborted() error {
 			return err
 		}
 	}
-	if !b.hasKeys() {
+	if !b.HasKeys() {
 		return nil
 	}
-	return b.apply()
+	return b.Apply()
 }
 
 // extendLog raises the log end offset to the end of a sorted run, if it is lower. The log's other state, such as

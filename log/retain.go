@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/monotime"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -270,7 +271,7 @@ type retention struct {
 
 	incarnation uint64 // of the log when the decision began
 	truncations uint32 // likewise
-	first       firstSegment
+	first       index.FirstSegment
 }
 
 // retentionSkip caches the condition under which retention has nothing to do for a log, so that most logs need no walk:

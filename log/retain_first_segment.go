@@ -1,27 +1,29 @@
 package log
 
+import "github.com/streambus/streambus/log/internal/index"
+
 // How retention uses the stored part of a log's first segment. internal/index/first_segment.go has the design.
 
 // segmentRules returns a hash of the settings that determine the boundaries of segments.
 func (c *LogConfig) segmentRules() uint64 {
-	return hashRules(uint64(c.SegmentBytes), uint64(c.segmentTime()), uint64(c.SegmentJitter))
+	return index.HashRules(uint64(c.SegmentBytes), uint64(c.segmentTime()), uint64(c.SegmentJitter))
 }
 
 // isValid reports whether f describes the log as it is now. A truncation that is not sealed yet has lowered r.sealed.
-func (r *retention) isValid(f firstSegment) bool {
-	return f.bytes > 0 && f.incarnation == r.incarnation && f.start == r.logStart && f.next <= r.sealed && f.rules == r.cfg.segmentRules()
+func (r *retention) isValid(f index.FirstSegment) bool {
+	return f.Bytes > 0 && f.Incarnation == r.incarnation && f.Start == r.logStart && f.Next <= r.sealed && f.Rules == r.cfg.segmentRules()
 }
 
 // skipByFirstSegment is skipUntilDue for the stored part of the first segment.
 func (r *retention) skipByFirstSegment() bool {
-	f := r.l.e.index.firstSegmentOf(r.l.id)
-	return r.isValid(f) && r.skipUntilDue(f.maxTime, f.bytes, max(r.size-f.bytes, 0))
+	f := r.l.e.index.FirstSegmentOf(r.l.id)
+	return r.isValid(f) && r.skipUntilDue(f.MaxTime, f.Bytes, max(r.size-f.Bytes, 0))
 }
 
 // noteFirstSegment is called after the walk has added batches. Compaction would change the result.
 func (r *retention) noteFirstSegment() {
 	if r.start == r.logStart && r.next <= r.sealed && !r.cfg.Compact {
-		r.first = firstSegment{r.incarnation, r.cfg.segmentRules(), r.logStart, r.next, r.segment.Bytes - r.below, r.segment.MaxTime}
+		r.first = index.FirstSegment{Incarnation: r.incarnation, Rules: r.cfg.segmentRules(), Start: r.logStart, Next: r.next, Bytes: r.segment.Bytes - r.below, MaxTime: r.segment.MaxTime}
 	}
 }
 
@@ -35,8 +37,8 @@ func (s *sealer) storeFirstSegments(walks []*retention) error {
 			l.mu.Lock()
 			unchanged := !l.dead && l.truncations == r.truncations && l.cfg == r.cfg
 			l.mu.Unlock()
-			if unchanged && s.e.index.hasSummary(l.id) {
-				b.setFirstSegment(l.id, r.first)
+			if unchanged && s.e.index.HasSummary(l.id) {
+				b.SetFirstSegment(l.id, r.first)
 				changed = true
 			}
 		}
@@ -51,5 +53,5 @@ func (s *sealer) storeFirstSegments(walks []*retention) error {
 // isWorthStoring reports whether a walk that has deleted nothing has found something new.
 func (r *retention) isWorthStoring() bool {
 	x := r.l.e.index
-	return r.first.bytes > 0 && x.hasSummary(r.l.id) && x.firstSegmentOf(r.l.id) != r.first
+	return r.first.Bytes > 0 && x.HasSummary(r.l.id) && x.FirstSegmentOf(r.l.id) != r.first
 }

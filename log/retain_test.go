@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -21,7 +22,7 @@ func TestRetentionThatDeletesNothingReadsTheFirstSegmentOnce(t *testing.T) {
 	} {
 		testwait.Bubble(t, func(t *testing.T) {
 			w := newWorld(t)
-			e := w.open(func(o *Options) { manual(o); o.indexLimits = indexLimits{sectionRuns: 16, changeRuns: 100} })
+			e := w.open(func(o *Options) { manual(o); o.indexLimits = index.Limits{SectionRuns: 16, ChangeRuns: 100} })
 			l := mustLog(t, e, topic(1, 0))
 			for i := range runs {
 				mustAppend(t, l, sized(t, batchBytes, testTime.Add(time.Duration(i)*time.Minute)))

@@ -286,7 +286,7 @@ func (c *rewriter) await(results <-chan stepResult, background bool, failure err
 
 // compactIndex drops the index's deleted keys if that is due. It can take minutes, so in the background the steps do not wait for it.
 func (c *rewriter) compactIndex(running []*catalog.Step, background bool) {
-	if !c.e.index.hasGarbage() || background && c.compacting.IsLocked() {
+	if !c.e.index.HasGarbage() || background && c.compacting.IsLocked() {
 		return
 	}
 	space := c.picker().ReclaimSpace
@@ -296,7 +296,7 @@ func (c *rewriter) compactIndex(running []*catalog.Step, background bool) {
 	c.compacting.Lock()
 	compact := func() {
 		defer c.compacting.Unlock()
-		c.report("compact the index", c.e.index.dropGarbage(space, c.stop))
+		c.report("compact the index", c.e.index.DropGarbage(space, c.stop))
 	}
 	if background {
 		c.workers.Go(compact)

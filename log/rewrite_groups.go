@@ -69,7 +69,7 @@ func (c *rewriter) forecastExpiry(l *Log, now int64) (expiryForecast, error) {
 		return newExpiryForecast(cfg, l.Size()+prefix.Bytes, stored.Millis(prefix.First), now), nil
 	}
 	first := now
-	err := c.e.index.entries(l.id, start, sealed, func(e *stored.Entry) (bool, error) {
+	err := c.e.index.Entries(l.id, start, sealed, func(e *stored.Entry) (bool, error) {
 		first = stored.Millis(e.MaxTime)
 		return false, nil
 	})
@@ -89,16 +89,16 @@ func (c *rewriter) forecast(runs []sourceRun, logs map[tp]sourceLog) (err error)
 	var forecast expiryForecast
 	for i := range runs {
 		r := &runs[i]
-		if i > 0 && r.log == runs[i-1].log {
+		if i > 0 && r.Log == runs[i-1].Log {
 			r.remaining = runs[i-1].remaining // a log is deleted in order, whatever its timestamps
 		} else {
-			forecast, err = c.forecastExpiry(logs[r.log].log, now)
+			forecast, err = c.forecastExpiry(logs[r.Log].log, now)
 			worker.Yield()
 		}
 		if err != nil {
 			return err
 		}
-		r.class = logs[r.log].cfg.class()
+		r.class = logs[r.Log].cfg.class()
 		r.remaining = max(r.remaining, forecast.remaining(stored.Millis(r.MaxTime), now))
 	}
 	return nil
@@ -112,20 +112,20 @@ func (c *rewriter) setExpiryGroups(runs []sourceRun) {
 	total := int64(0)
 	unassigned := map[tp]int64{}
 	for i := range runs {
-		unassigned[runs[i].log] += runs[i].Bytes
+		unassigned[runs[i].Log] += runs[i].Bytes
 	}
 	for i := range runs {
 		r := &runs[i]
 		if r.to.level > 0 {
 			continue
 		}
-		if i == 0 || r.log != runs[i-1].log || min(parts[len(parts)-1].bytes, unassigned[r.log]) >= o.fileLimits().LongBytes() {
+		if i == 0 || r.Log != runs[i-1].Log || min(parts[len(parts)-1].bytes, unassigned[r.Log]) >= o.fileLimits().LongBytes() {
 			parts = append(parts, expiringRun{class: r.class})
 		}
 		partOf[i] = len(parts) - 1
 		parts[partOf[i]].bytes += r.Bytes
 		parts[partOf[i]].remaining = r.remaining
-		unassigned[r.log] -= r.Bytes
+		unassigned[r.Log] -= r.Bytes
 		total += r.Bytes
 	}
 	// A file is rewritten halfway to the deadline. Half of that time is left for the error of the estimate.

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -54,7 +55,7 @@ func (m *copyTask) sharesFile(o *copyTask) bool { return m.class == o.class && m
 
 // sourceRun is a run of a file that is to be copied.
 type sourceRun struct {
-	logRun
+	index.LogRun
 
 	// Set by planning.
 	class     catalog.RetentionClass
@@ -105,8 +106,8 @@ func (c *rewriter) sourceLog(id tp) sourceLog {
 
 // movable reports whether a run may be copied. Runs next to a hole may not: their copy would claim the hole's offsets,
 // and an index rebuild would mistake it for an ordinary gap.
-func (l *sourceLog) movable(r *logRun) bool {
-	return l.exists && !slices.ContainsFunc(l.holes, func(h stored.Hole) bool { return h.Last+1 >= r.after && h.First <= r.Last+1 })
+func (l *sourceLog) movable(r *index.LogRun) bool {
+	return l.exists && !slices.ContainsFunc(l.holes, func(h stored.Hole) bool { return h.Last+1 >= r.After && h.First <= r.Last+1 })
 }
 
 // stepPlan is the work of a step.
@@ -124,30 +125,30 @@ func (c *rewriter) plan(s catalog.Step) (p stepPlan, err error) {
 		}
 	}
 	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
-	indexed, err := c.e.index.runsIn(files)
+	indexed, err := c.e.index.RunsIn(files)
 	if err != nil {
 		return p, c.e.handleIndexError(err)
 	}
 	runs := make([]sourceRun, len(indexed))
 	for i := range indexed {
-		runs[i].logRun = indexed[i]
+		runs[i].LogRun = indexed[i]
 	}
 	now := c.e.env.Clock.Now()
 	logs := map[tp]sourceLog{}
 	pinned := map[uint32]bool{}
 	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
-		if s.Only != nil && !s.Only[r.File][r.log] {
+		if s.Only != nil && !s.Only[r.File][r.Log] {
 			return true
 		}
-		l, ok := logs[r.log]
+		l, ok := logs[r.Log]
 		if !ok {
-			l = c.sourceLog(r.log)
-			logs[r.log] = l
+			l = c.sourceLog(r.Log)
+			logs[r.Log] = l
 		}
-		if s.Kind == catalog.JobReclaim && r.Base < claimed[r.log] {
+		if s.Kind == catalog.JobReclaim && r.Base < claimed[r.Log] {
 			c.cleaner.noteBlocking()
 		}
-		stays := !l.movable(&r.logRun) || r.Base < claimed[r.log] || c.faults.isUnreadable(r.File, now)
+		stays := !l.movable(&r.LogRun) || r.Base < claimed[r.Log] || c.faults.isUnreadable(r.File, now)
 		pinned[r.File] = pinned[r.File] || stays
 		return stays
 	})
@@ -191,13 +192,13 @@ func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (tasks []
 		r := &runs[i]
 		if n := len(tasks); n > 0 {
 			m := &tasks[n-1]
-			if m.log == r.log && m.last+1 == r.after && m.Cleaned == r.Cleaned && m.to == r.to && m.bytes+r.Bytes <= maxBytes {
+			if m.log == r.Log && m.last+1 == r.After && m.Cleaned == r.Cleaned && m.to == r.to && m.bytes+r.Bytes <= maxBytes {
 				m.extend(&r.Run)
 				continue
 			}
 		}
-		l := logs[r.log]
-		m := copyTask{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: r.class, to: r.to}
+		l := logs[r.Log]
+		m := copyTask{sortedRun: sortedRun{log: r.Log, incarnation: l.incarnation, first: r.After}, class: r.class, to: r.to}
 		m.extend(&r.Run)
 		tasks = append(tasks, m)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -95,7 +96,7 @@ func mustRewrite(t *testing.T, e *Engine) {
 
 func runsOf(t *testing.T, e *Engine, id tp) (n int) {
 	t.Helper()
-	err := e.index.runs(id, 0, 1<<62, func(*stored.Run) (bool, error) { n++; return true, nil })
+	err := e.index.Runs(id, 0, 1<<62, func(*stored.Run) (bool, error) { n++; return true, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +236,7 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 			if report, err := Verify(c, testDir); err != nil || len(report.Problems) > 0 {
 				t.Fatalf("place %d: verify: %v %v", i, err, report.Problems)
 			}
-			if err := c.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+			if err := c.RemoveAll(filepath.Join(testDir, index.DirName)); err != nil {
 				t.Fatal(err)
 			}
 			mustEqual(t, fmt.Sprintf("place %d of %d, with a rebuilt index", i, len(clones)), contents(t, w.open(rewriting)), want)

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 func TestTenThousandLogsCostNeitherFilesNorGoroutines(t *testing.T) {
@@ -47,7 +49,7 @@ func TestTheIndexIsBelowATenthOfTheWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	sizes := map[string]int64{}
-	for _, dir := range []string{walDir, indexDir} {
+	for _, dir := range []string{walDir, index.DirName} {
 		entries, err := os.ReadDir(filepath.Join(e.dir, dir))
 		if err != nil {
 			t.Fatal(err)
@@ -58,8 +60,8 @@ func TestTheIndexIsBelowATenthOfTheWAL(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("wal %d, index %d bytes", sizes[walDir], sizes[indexDir])
-	if sizes[indexDir]*10 > sizes[walDir] {
-		t.Fatalf("index %d bytes, WAL %d", sizes[indexDir], sizes[walDir])
+	t.Logf("wal %d, index %d bytes", sizes[walDir], sizes[index.DirName])
+	if sizes[index.DirName]*10 > sizes[walDir] {
+		t.Fatalf("index %d bytes, WAL %d", sizes[index.DirName], sizes[walDir])
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 
@@ -144,10 +145,10 @@ func (s *scrubber) pass() bool {
 
 func (s *scrubber) indexTables() (more bool) {
 	t := &s.e.tables
-	failed, more := t.scrub(s.worker, s.keepPace)
+	failed, more := t.Scrub(s.worker, s.keepPace)
 	for _, name := range failed {
-		s.watchFailed(filepath.Join(indexDir, name), func(w *iosched.Worker) error {
-			_, err := t.scrubTable(filepath.Join(s.e.dir, indexDir, name), w)
+		s.watchFailed(filepath.Join(index.DirName, name), func(w *iosched.Worker) error {
+			_, err := t.ScrubTable(filepath.Join(s.e.dir, index.DirName, name), w)
 			return err
 		})
 	}

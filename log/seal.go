@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/iosched"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -35,7 +36,7 @@ import (
 //     which runs between two seals. Jobs and seals alternate, so appends wait for one job at most.
 //   - Data that a file invalidates (truncated, below the log start offset, deleted) is removed from the index when that
 //     file is sealed, and not earlier. Until then readers must ignore the index at Log.sealed and above. A large
-//     deletion is removed even later (index_removal.go).
+//     deletion is removed even later (internal/index/removal.go).
 //   - catalog.File.Live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a value
 //     that is too low would destroy records.
 
@@ -85,7 +86,7 @@ type capture struct {
 	entries []stored.Entry
 	aborted []AbortedTxn
 
-	retention []byte // see storedRetention; nil if unchanged
+	retention []byte // see stored.Retention; nil if unchanged
 }
 
 // logHole is a hole together with its log.
@@ -135,7 +136,7 @@ func (s *sealer) capture(l *Log) {
 		m := l.meta()
 		c.meta = m.Encode()
 		if l.changes.retention {
-			c.retention = l.expiry.stored.Value().encode(l.incarnation)
+			c.retention = l.expiry.stored.Value().Encode(l.incarnation)
 		}
 		c.entries = l.unsealed.upTo(id)
 		if l.changes.state && l.state != nil {
@@ -245,20 +246,20 @@ func (s *sealer) run() {
 		s.mu.Unlock()
 		err := s.e.sync.wait(durableBeforeSeal(f))
 		if err == nil {
-			err = retryRepaired(s.commitPending)
+			err = index.RetryRepaired(s.commitPending)
 		}
 		if err == nil {
-			err = retryRepaired(func() error { return s.trimAndSeal(f) })
+			err = index.RetryRepaired(func() error { return s.trimAndSeal(f) })
 		}
 		if err == nil && f.last {
-			err = retryRepaired(s.e.index.mergeDeltas)
+			err = index.RetryRepaired(s.e.index.MergeDeltas)
 		}
 		if err != nil && s.e.Failed() == nil {
 			s.reportFailure(f, err)
 		}
 		s.mu.Lock()
 		s.failed = err
-		if s.e.index.removalCount() > 0 {
+		if s.e.index.RemovalCount() > 0 {
 			s.queueUpkeep()
 		}
 		s.cond.Broadcast()
@@ -283,10 +284,10 @@ func durableBeforeSeal(f *file) position {
 // rebuilds the index.
 func (s *sealer) reportFailure(f *file, err error) {
 	cause := s.e.handleIndexError(err)
-	if isBadSector(err) && s.e.indexCorruption.found.Load() { // the repair has given up
-		cause = fmt.Errorf("%w: %w", errIndexLost, err)
+	if index.IsBadSector(err) && s.e.indexCorruption.found.Load() { // the repair has given up
+		cause = fmt.Errorf("%w: %w", index.ErrLost, err)
 	}
-	if errors.Is(cause, errIndexLost) {
+	if errors.Is(cause, index.ErrLost) {
 		s.e.fail(cause)
 		return
 	}
@@ -376,9 +377,9 @@ func (s *sealer) seal(f *file) error {
 
 // ingest applies a change to the index.
 func (s *sealer) ingest(b *indexChange) error {
-	err := b.applyScheduled(&s.e.counts.written[causeIndex])
+	err := b.ApplyScheduled(&s.e.counts.written[causeIndex])
 	if err == nil {
-		s.e.background.indexSublevels.Store(s.e.index.sublevels())
+		s.e.background.indexSublevels.Store(s.e.index.Sublevels())
 	}
 	return err
 }

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // indexChange is a batch of the index together with the sealer's decisions about it: those for a WAL file or for a sorted file.
 type indexChange struct {
-	*indexBatch
+	*index.Batch
 	s        *sealer
 	f        *file  // the WAL file that is sealed, nil for a sorted file
 	contents []byte // the extents of f
@@ -24,15 +25,15 @@ type indexChange struct {
 
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
-	return &indexChange{indexBatch: s.e.index.newBatch(s.worker, s.fileInfo), s: s, deleted: map[tp]bool{}, untiered: map[tp]offset{}}
+	return &indexChange{Batch: s.e.index.NewBatch(s.worker, s.fileInfo), s: s, deleted: map[tp]bool{}, untiered: map[tp]offset{}}
 }
 
 // updateCatalog applies the change to the catalog after the index has ingested it. sealer.mu is held.
 func (b *indexChange) updateCatalog() {
-	for _, id := range slices.Sorted(maps.Keys(b.infos)) {
-		b.s.catalog.Put(b.infos[id])
+	for _, id := range slices.Sorted(maps.Keys(b.Infos)) {
+		b.s.catalog.Put(b.Infos[id])
 	}
-	for _, id := range b.unlinked {
+	for _, id := range b.Unlinked {
 		b.s.catalog.Remove(id)
 	}
 }
@@ -42,15 +43,15 @@ const catalogPart = 256
 
 // updateCatalogInParts does the work of updateCatalog for a change of many files, except for the sealed one. sealer.mu is not held.
 func (b *indexChange) updateCatalogInParts() {
-	if len(b.infos) <= catalogPart {
+	if len(b.Infos) <= catalogPart {
 		return
 	}
-	for part := range slices.Chunk(slices.Sorted(maps.Keys(b.infos)), catalogPart) {
+	for part := range slices.Chunk(slices.Sorted(maps.Keys(b.Infos)), catalogPart) {
 		b.s.mu.Lock()
 		for _, id := range part {
 			if b.f == nil || id != b.f.id {
-				b.s.catalog.Put(b.infos[id])
-				delete(b.infos, id)
+				b.s.catalog.Put(b.Infos[id])
+				delete(b.Infos, id)
 			}
 		}
 		b.s.mu.Unlock()
@@ -60,7 +61,7 @@ func (b *indexChange) updateCatalogInParts() {
 
 // commit applies a change that seals no WAL file to the index and the catalog.
 func (b *indexChange) commit() error {
-	b.setFiles()
+	b.SetFiles()
 	if err := b.s.ingest(b); err != nil {
 		return err
 	}
@@ -77,22 +78,22 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	b.f = f
 	s.mu.Lock()
 	deletions, holes := s.deletes[f.id] > 0, s.holes[f.id]
-	b.unlinked = slices.Collect(maps.Keys(s.catalog.Unlinked))
+	b.Unlinked = slices.Collect(maps.Keys(s.catalog.Unlinked))
 	s.mu.Unlock()
-	b.infos[f.id] = &catalog.File{ID: f.id, End: f.end, Sequence: f.sequence, Deletions: deletions, SourceWAL: f.id}
+	b.Infos[f.id] = &catalog.File{ID: f.id, End: f.end, Sequence: f.sequence, Deletions: deletions, SourceWAL: f.id}
 	for i := range captures {
 		if err := b.addCapture(captures[i]); err != nil {
 			return nil, err
 		}
 	}
-	if err := b.resolveDeletions(); err != nil {
+	if err := b.ResolveDeletions(); err != nil {
 		return nil, err
 	}
 	for _, h := range holes {
-		b.setHole(h.log, &h.hole)
+		b.SetHole(h.log, &h.hole)
 	}
 	b.storeChecked()
-	b.setContents(f.id, b.contents)
+	b.SetContents(f.id, b.contents)
 	b.setSortState()
 	b.setFrameMap(captures)
 	b.markSkipped(f.id)
@@ -100,7 +101,7 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	if err := b.endTieredDelays(); err != nil {
 		return nil, err
 	}
-	b.setFiles()
+	b.SetFiles()
 	state := stored.EngineState{Sealed: f.id, End: f.end, Sequence: f.sequence}
 	if newest := max(s.e.sync.syncedPosition().File(), s.storedNewest); newest > f.id {
 		state.Newest = newest
@@ -114,14 +115,14 @@ func (s *sealer) storeNewestFile(state stored.EngineState, newest uint32) error 
 	state.Newest, s.storedNewest = newest, newest
 	b := s.newChange()
 	b.storeEngineState(state)
-	return b.apply()
+	return b.Apply()
 }
 
 // storeEngineState stores the state together with the version and the ID of the directory.
 func (b *indexChange) storeEngineState(state stored.EngineState) {
 	state.Version = b.s.e.opts.Directory.indexVersion()
 	state.Directory = b.s.e.opts.Directory.ID()
-	b.setEngineState(state)
+	b.SetEngineState(state)
 }
 
 // addCapture converts the file's changes to one log into index keys.
@@ -140,24 +141,24 @@ func (b *indexChange) addCapture(c *capture) error {
 	if err := b.noteTiered(c); err != nil {
 		return err
 	}
-	b.setMeta(id, c.meta)
+	b.SetMeta(id, c.meta)
 	if c.retention != nil {
-		b.setRetention(id, c.retention)
+		b.SetRetention(id, c.retention)
 	}
 	if c.changes.started {
-		b.setDeletedPrefix(id, c.start, c.prefix)
+		b.SetDeletedPrefix(id, c.start, c.prefix)
 	}
 	if c.changes.tiered {
-		b.setTiered(id, (*tieredRange)(c.tiered))
+		b.SetTiered(id, (*index.Tiered)(c.tiered))
 	}
 	if c.state != nil {
-		b.setState(id, c.state, c.delta)
+		b.SetState(id, c.state, c.delta)
 	}
 	if c.changes.restored {
-		b.deleteAllAborted(id)
+		b.DeleteAllAborted(id)
 	}
 	for i := range c.aborted {
-		b.setAborted(id, &c.aborted[i])
+		b.SetAborted(id, &c.aborted[i])
 	}
 	// Entries in older files are already in the index. If a truncation has shortened one, trimRun looks it up again,
 	// because a rewrite may have copied it to another file meanwhile. Entries below the log start offset are dead.
@@ -170,9 +171,9 @@ func (b *indexChange) addCapture(c *capture) error {
 	for i := range entries {
 		r.Add(&entries[i])
 	}
-	b.addEntries(id, entries)
-	b.addRun(id, &r)
-	if info := b.info(b.f.id); info != nil && len(entries) > 0 {
+	b.AddEntries(id, entries)
+	b.AddRun(id, &r)
+	if info := b.Info(b.f.id); info != nil && len(entries) > 0 {
 		info.Frames += int64(len(entries))
 		info.Payload += r.Bytes
 		b.contents = stored.Extent{Log: id, First: r.Base, Last: r.Last}.Append(b.contents)
@@ -182,18 +183,18 @@ func (b *indexChange) addCapture(c *capture) error {
 
 // removeRuns is removeObsoleteKeys without a limit. It also completes a pending removal. oldStart is the log start offset in the index.
 func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
-	id, pending := c.log.id, b.pendingRemoval(c.log.id)
-	if pending != removalNone {
+	id, pending := c.log.id, b.PendingRemoval(c.log.id)
+	if pending != index.RemovalNone {
 		merged := *c
 		merged.start = max(c.start, oldStart)
 		merged.changes.started = true
-		merged.changes.erased = c.changes.erased || pending == removalDeleted
+		merged.changes.erased = c.changes.erased || pending == index.RemovalDeleted
 		c = &merged
-		b.endRemoval(id)
+		b.EndRemoval(id)
 	}
 	ch := &c.changes
 	if ch.deleted || ch.truncated >= 0 { // new records may hide that the log has shrunk
-		b.dropFirstSegment(id)
+		b.DropFirstSegment(id)
 	}
 	upTo := offset(math.MaxInt64)
 	if !ch.deleted && ch.truncated < 0 {
@@ -203,15 +204,15 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 	if !ch.deleted && !ch.started {
 		from = ch.truncated
 	}
-	err := b.s.e.index.runs(id, from, upTo, func(r *stored.Run) (bool, error) {
-		b.noteRunRead()
+	err := b.s.e.index.Runs(id, from, upTo, func(r *stored.Run) (bool, error) {
+		b.NoteRunRead()
 		truncated := ch.truncated >= 0 && r.Last >= ch.truncated
 		below := ch.started && r.Base < c.start
 		if !ch.deleted && !below && !truncated {
 			return true, nil
 		}
-		b.countRun(id, r, -1)
-		if ch.deleted || truncated || c.start != oldStart || pending != removalNone {
+		b.CountRun(id, r, -1)
+		if ch.deleted || truncated || c.start != oldStart || pending != index.RemovalNone {
 			b.markRemoved(c, r.File)
 		}
 		if ch.deleted || truncated && r.Base >= ch.truncated || below && r.Last < c.start {
@@ -225,13 +226,13 @@ func (b *indexChange) removeRuns(c *capture, oldStart offset) error {
 	switch {
 	case ch.deleted:
 		b.deleted[id] = true
-		b.deleteLog(id)
+		b.DeleteLog(id)
 		return nil
 	case ch.started:
-		b.deleteBelow(id, c.start)
+		b.DeleteBelow(id, c.start)
 	}
 	if ch.truncated >= 0 {
-		b.deleteFrom(id, ch.truncated)
+		b.DeleteFrom(id, ch.truncated)
 	}
 	return nil
 }
@@ -244,7 +245,7 @@ func (b *indexChange) trimRun(c *capture, r *stored.Run) error {
 	}
 	from := max(r.Base, c.start)
 	var left stored.Run
-	err := b.s.e.index.entries(c.log.id, from, upTo, func(e *stored.Entry) (bool, error) {
+	err := b.s.e.index.Entries(c.log.id, from, upTo, func(e *stored.Entry) (bool, error) {
 		if e.File != r.File {
 			return true, nil
 		}
@@ -253,14 +254,14 @@ func (b *indexChange) trimRun(c *capture, r *stored.Run) error {
 			if err != nil || k.Length == 0 || k.Last < from {
 				return false, err
 			}
-			b.setEntry(c.log.id, k)
+			b.SetEntry(c.log.id, k)
 			e = k
 		}
 		left.Add(e)
 		return true, nil
 	})
 	left.RunOrigin = r.RunOrigin
-	b.addRun(c.log.id, &left)
+	b.AddRun(c.log.id, &left)
 	return err
 }
 

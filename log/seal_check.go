@@ -14,14 +14,14 @@ func (s *sealer) checkLive(captures []*capture) {
 		return
 	}
 	live := map[uint32]int64{}
-	err := s.e.index.allRuns(func(_ tp, r *stored.Run) (bool, error) {
+	err := s.e.index.AllRuns(func(_ tp, r *stored.Run) (bool, error) {
 		live[r.File] += r.Bytes
 		return true, nil
 	})
 	if err != nil {
 		return
 	}
-	difference, err := s.e.index.compareSummaries()
+	difference, err := s.e.index.CompareSummaries()
 	invariants.Check(err != nil || difference == "", "%s", difference)
 	s.mu.Lock()
 	defer s.mu.Unlock()

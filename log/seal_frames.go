@@ -4,16 +4,17 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
 // otherFrames describes the frames of an unsealed WAL file that are in no capture.
 type otherFrames struct {
-	dropped frameMap // data frames that were deleted or truncated while the file was the active one
-	bytes   int64    // size of the control frames and erased ranges
+	dropped stored.FrameMap // data frames that were deleted or truncated while the file was the active one
+	bytes   int64           // size of the control frames and erased ranges
 }
 
 // noteOtherFrames adds to the otherFrames of a file.
-func (s *sealer) noteOtherFrames(file uint32, bytes int64, dropped frameMap) {
+func (s *sealer) noteOtherFrames(file uint32, bytes int64, dropped stored.FrameMap) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.others[file]
@@ -23,7 +24,7 @@ func (s *sealer) noteOtherFrames(file uint32, bytes int64, dropped frameMap) {
 // setFrameMap stores the frame map of the WAL file that is sealed, if it accounts for every byte. It does not after a replay that has
 // skipped frames.
 func (b *indexChange) setFrameMap(captures []*capture) {
-	if b.s.e.opts.fileLimits().SmallFrames(b.infos[b.f.id]) {
+	if b.s.e.opts.fileLimits().SmallFrames(b.Infos[b.f.id]) {
 		return // see catalog.erasable
 	}
 	b.s.mu.Lock()
@@ -33,24 +34,24 @@ func (b *indexChange) setFrameMap(captures []*capture) {
 	for _, c := range captures {
 		for _, e := range c.entries {
 			if e.File == b.f.id {
-				frames.add(c.log.id, e)
+				frames.Add(c.log.id, e)
 			}
 		}
 	}
-	frames = frames.sorted()
+	frames = frames.Sorted()
 	size := format.FileHeaderLen + others.bytes
 	for i := range frames {
-		size += frames[i].end() - frames[i].begin()
+		size += frames[i].End() - frames[i].Begin()
 	}
 	if size == format.AlignUp(b.f.end) && len(frames) > 0 {
-		b.setFrames(b.f.id, frames)
+		b.SetFrames(b.f.id, frames)
 	}
 }
 
-// frameMap returns the frame map of a sorted file.
-func (f *sortedFile) frameMap() (frames frameMap) {
+// stored.FrameMap returns the frame map of a sorted file.
+func (f *sortedFile) frameMap() (frames stored.FrameMap) {
 	for i := range f.table {
-		frames.add(f.table[i].log, f.entries[i]...)
+		frames.Add(f.table[i].log, f.entries[i]...)
 	}
 	return frames
 }

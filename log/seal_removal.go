@@ -7,22 +7,23 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // removeObsoleteKeys removes the keys that the sealed file has invalidated: all keys of a deleted log, those below a
 // new log start offset, and those of truncated offsets.
 func (b *indexChange) removeObsoleteKeys(c *capture) error {
 	ch, id := &c.changes, c.log.id
-	pending := b.pendingRemoval(id)
+	pending := b.PendingRemoval(id)
 	switch {
 	case b.deleted[id]:
 		return nil // the capture of the log's deletion has removed everything already
-	case pending == removalLog:
+	case pending == index.RemovalLog:
 		return b.completeRemoval(id) // c belongs to a new log with that ID
-	case !ch.deleted && !ch.started && ch.truncated < 0 && (pending == removalNone || !ch.untiered):
+	case !ch.deleted && !ch.started && ch.truncated < 0 && (pending == index.RemovalNone || !ch.untiered):
 		return nil
 	}
-	oldStart, err := b.s.e.index.logStart(id)
+	oldStart, err := b.s.e.index.LogStart(id)
 	if err != nil {
 		return err
 	}
@@ -30,13 +31,13 @@ func (b *indexChange) removeObsoleteKeys(c *capture) error {
 		b.erased |= catalog.TopicSetOf(id)
 	}
 	// A recovery runs no jobs. endTieredDelays needs to know all files with expired records.
-	mayWait := b.isFull() && b.s.running
+	mayWait := b.IsFull() && b.s.running
 	switch {
 	case mayWait && ch.deleted:
-		b.deferLog(id)
+		b.DeferLog(id)
 		return nil
 	case mayWait && ch.truncated < 0 && !ch.untiered && c.start > oldStart:
-		b.deferStart(id, c.start, ch.erased)
+		b.DeferStart(id, c.start, ch.erased)
 		return nil
 	}
 	return b.removeRuns(c, oldStart)
@@ -45,23 +46,23 @@ func (b *indexChange) removeObsoleteKeys(c *capture) error {
 // completeRemoval removes the runs that a log has left in the index.
 func (b *indexChange) completeRemoval(id tp) error {
 	c := &capture{log: &Log{id: id}, changes: noChanges}
-	if b.pendingRemoval(id) == removalLog {
+	if b.PendingRemoval(id) == index.RemovalLog {
 		c.changes.deleted = true
-		b.setMeta(id, nil) // this very change may have set it
+		b.SetMeta(id, nil) // this very change may have set it
 	}
-	start, err := b.s.e.index.logStart(id)
+	start, err := b.s.e.index.LogStart(id)
 	if err != nil {
 		return err
 	}
 	return b.removeRuns(c, start)
 }
 
-// A change that completes removals may rewrite the keys of all files, so it reads this many times indexLimits.changeRuns unless a seal is waiting.
+// A change that completes removals may rewrite the keys of all files, so it reads this many times index.Limits.ChangeRuns unless a seal is waiting.
 const changesPerCompletion = 16
 
 // completeRemovals completes as many removals as one change may read. A log whose runs cannot be read does not hold up the others.
 func (s *sealer) completeRemovals() (skipped error) {
-	ids := s.e.index.logsToRemove()
+	ids := s.e.index.LogsToRemove()
 	for len(ids) > 0 {
 		b := s.newChange()
 		added, err := b.addRemovals(ids)
@@ -86,7 +87,7 @@ func (b *indexChange) addRemovals(ids []tp) (added int, _ error) {
 		}
 		added++
 		_, sealWaits := b.s.progress()
-		if b.isFull() && (sealWaits || b.runsRead >= changesPerCompletion*b.s.e.opts.indexLimits.changeRuns) {
+		if b.IsFull() && (sealWaits || b.RunsRead >= changesPerCompletion*b.s.e.opts.indexLimits.ChangeRuns) {
 			break
 		}
 	}
@@ -94,10 +95,10 @@ func (b *indexChange) addRemovals(ids []tp) (added int, _ error) {
 }
 
 func (b *indexChange) commitRemovals() error {
-	if !b.changesRemovals() {
+	if !b.ChangesRemovals() {
 		return nil
 	}
-	if err := b.resolveDeletions(); err != nil {
+	if err := b.ResolveDeletions(); err != nil {
 		return err
 	}
 	return b.commit()
@@ -111,7 +112,7 @@ func (s *sealer) completeRemovalsOfCleaned(files []*sortedFile) error {
 	for _, f := range files {
 		for i := range f.tasks {
 			m := &f.tasks[i]
-			if m.filter == nil || b.pendingRemoval(m.log) == removalNone {
+			if m.filter == nil || b.PendingRemoval(m.log) == index.RemovalNone {
 				continue
 			}
 			if err := b.completeRemoval(m.log); err != nil {
@@ -126,7 +127,7 @@ func (s *sealer) completeRemovalsOfCleaned(files []*sortedFile) error {
 // reserve of a full disk. sealer.mu is held.
 func (s *sealer) queueUpkeep() {
 	x := s.e.index
-	if !s.upkeepQueued && (x.removalCount() > 0 || (!s.closed && !s.e.Full() && x.summariesDue())) {
+	if !s.upkeepQueued && (x.RemovalCount() > 0 || (!s.closed && !s.e.Full() && x.SummariesDue())) {
 		s.upkeepQueued = true
 		s.jobs = append(s.jobs, s.upkeep)
 	}
@@ -136,8 +137,8 @@ func (s *sealer) queueUpkeep() {
 func (s *sealer) upkeep() {
 	s.worker.Resume()
 	var err error
-	if s.e.index.removalCount() > 0 {
-		err = retryRepaired(s.completeRemovals)
+	if s.e.index.RemovalCount() > 0 {
+		err = index.RetryRepaired(s.completeRemovals)
 	} else {
 		err = s.summarize()
 	}
@@ -156,7 +157,7 @@ func (s *sealer) upkeep() {
 // summarize derives the summaries that are due, as many as one change may read.
 func (s *sealer) summarize() error {
 	b := s.newChange()
-	changed, err := b.deriveSummaries()
+	changed, err := b.DeriveSummaries()
 	if !changed {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -95,7 +96,7 @@ func (w *segmentWalk) skipTo(boundary offset) {
 // following returns the exact size of the batches that the walk has not reached. It may have to read all their runs, and a deletion
 // asks after each segment. So it measures again only if the index has changed, because compaction by key may then have removed batches.
 func (w *segmentWalk) following() (int64, error) {
-	changes := w.l.e.index.changeCount()
+	changes := w.l.e.index.ChangeCount()
 	if w.total > 0 && changes == w.totalChanges && changes%2 == 0 {
 		return w.total - w.walked, nil
 	}
@@ -119,7 +120,7 @@ func (w *segmentWalk) run() error {
 }
 
 func (w *segmentWalk) walk() error {
-	err := w.l.e.index.summarizedRuns(w.l.id, w.next, w.sealed, w.addSection, func(r *stored.Run) (bool, error) { return true, w.addRun(r) })
+	err := w.l.e.index.SummarizedRuns(w.l.id, w.next, w.sealed, w.addSection, func(r *stored.Run) (bool, error) { return true, w.addRun(r) })
 	if err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func (w *segmentWalk) walk() error {
 
 // runEntries calls fn with the valid entries of a run.
 func (w *segmentWalk) runEntries(r *stored.Run, fn func(*stored.Entry) error) error {
-	return w.l.e.index.entries(w.l.id, r.Base, min(r.Last+1, w.sealed), func(e *stored.Entry) (bool, error) {
+	return w.l.e.index.Entries(w.l.id, r.Base, min(r.Last+1, w.sealed), func(e *stored.Entry) (bool, error) {
 		e, err := w.l.e.validPart(e, w.sealed)
 		if err != nil || e == nil {
 			return false, err
@@ -144,11 +145,11 @@ func (w *segmentWalk) runEntries(r *stored.Run, fn func(*stored.Entry) error) er
 }
 
 // addSection adds a section if it belongs to the current segment as a whole, and reports whether it does.
-func (w *segmentWalk) addSection(s *section) (bool, error) {
-	if s.irregular || s.base < w.next || !w.fits(s.last, s.bytes, s.maxTime) {
+func (w *segmentWalk) addSection(s *index.Section) (bool, error) {
+	if s.Irregular || s.Base < w.next || !w.fits(s.Last, s.Bytes, s.MaxTime) {
 		return false, nil
 	}
-	return true, w.add(s.last, s.bytes, s.maxTime)
+	return true, w.add(s.Last, s.Bytes, s.MaxTime)
 }
 
 func (w *segmentWalk) addRun(r *stored.Run) error {

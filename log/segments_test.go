@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // sized is a batch of one record that takes exactly so many bytes.
@@ -245,7 +246,7 @@ func TestSegmentsStayWhereTheyAreWhenRecordsAreDeleted(t *testing.T) {
 		restart()
 		want("after a start without those files", 7)
 		closeEngine(t, e)
-		if err := w.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+		if err := w.mem.RemoveAll(filepath.Join(testDir, index.DirName)); err != nil {
 			t.Fatal(err)
 		}
 		e = w.open(nil)

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -27,7 +28,7 @@ import (
 type sizedGenerator struct {
 	t      testing.TB
 	y      *sizedLayout
-	x      *index
+	x      *index.Index
 	dir    string
 	tables []string
 	table  *sstable.Writer
@@ -47,7 +48,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	last := y.writeLastWAL(t, dir)
 	g.writeEntries()
 	g.eachFile(indexkey.File, last, func(f *sizedFile) []byte { return f.File.Encode(nil) })
-	g.eachLog(indexkey.Retention, func(int) []byte { return unlimitedRetention.Value().encode(1) })
+	g.eachLog(indexkey.Retention, func(int) []byte { return unlimitedRetention.Value().Encode(1) })
 	g.eachFile(indexkey.Contents, last, func(f *sizedFile) []byte {
 		contents := []byte{}
 		for _, r := range y.table(f) {
@@ -58,11 +59,11 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.eachLog(indexkey.Meta, func(i int) []byte { m := y.meta(i); return m.Encode() })
 	g.eachFile(indexkey.Stats, last, func(f *sizedFile) []byte { return f.Stats.Encode() })
 	g.eachFile(indexkey.Frames, nil, func(f *sizedFile) []byte {
-		var frames frameMap
+		var frames stored.FrameMap
 		for _, frame := range y.frames(f, 0, f.End) {
-			frames.add(sizedLog(frame.log), stored.Entry{Pos: uint32(frame.pos + format.FrameHeaderLen), Length: uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
+			frames.Add(sizedLog(frame.log), stored.Entry{Pos: uint32(frame.pos + format.FrameHeaderLen), Length: uint32(frame.end() - frame.pos - format.FrameHeaderLen)})
 		}
-		return frames.encode()
+		return frames.Encode()
 	})
 	g.eachLog(indexkey.State, func(int) []byte { return sizedState })
 	g.writeRuns()
@@ -70,7 +71,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.set([]byte{indexkey.Engine}, state.Encode())
 	must(t, g.table.Close())
 	must(t, pebbledb.DB(rawIndex(x)).Ingest(context.Background(), g.tables))
-	must(t, x.close())
+	must(t, x.Close())
 }
 
 func (y *sizedLayout) writeLastWAL(t testing.TB, dir string) *sizedFile {

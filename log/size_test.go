@@ -27,6 +27,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
@@ -47,7 +48,7 @@ type sizedNode struct {
 	clock          *env.FakeClock
 	e              *Engine
 	logs           []*Log
-	indexLimits    indexLimits
+	indexLimits    index.Limits
 	retained       atomic.Int64
 	note           string // of the current row
 }
@@ -71,7 +72,7 @@ func newSizedNode(t testing.TB, root string, bytes int64, logs int, sorted, fill
 	must(t, d.Close())
 	complete := filepath.Join(n.generated, "generated")
 	if _, err := os.Stat(complete); err != nil {
-		must(t, os.RemoveAll(filepath.Join(n.generated, indexDir)))
+		must(t, os.RemoveAll(filepath.Join(n.generated, index.DirName)))
 		n.y.generate(t, n.generated)
 		must(t, os.WriteFile(complete, nil, 0o600))
 	}
@@ -269,7 +270,7 @@ func (n *sizedNode) reinstall() {
 
 func (n *sizedNode) loseIndex() {
 	n.install()
-	must(n.t, os.RemoveAll(filepath.Join(n.dir, indexDir)))
+	must(n.t, os.RemoveAll(filepath.Join(n.dir, index.DirName)))
 	for _, f := range n.y.files { // only a rebuild reads the trailers, and they take real blocks
 		if f.Kind == format.FileSorted {
 			h, err := os.OpenFile(filepath.Join(n.dir, walDir, f.Name()), os.O_WRONLY, 0)
@@ -499,7 +500,7 @@ func TestOperationsReadAFewSectionsOfEachLog(t *testing.T) {
 	t.Parallel()
 	const logs, sectionRuns = 10, 8
 	n := newSizedNode(t, t.TempDir(), 600e6, logs, true, false)
-	n.indexLimits = indexLimits{sectionRuns: sectionRuns, changeRuns: 200}
+	n.indexLimits = index.Limits{SectionRuns: sectionRuns, ChangeRuns: 200}
 	n.reinstall()
 	sections := map[string]int64{
 		"clean start": 0, "first retention check by time": 0, "next retention check by time": 0, "first retention check by size": 0,

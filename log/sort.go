@@ -8,7 +8,7 @@ package log
 //	level 0     WAL files with short runs, and all files that an earlier release or an index rebuild has left
 //	level 1...  sorted files with the runs of quiet logs, which are still short after that many steps
 //
-// A step takes as many files of one level as give the average log a run of the target size (sort_picker.go), and writes:
+// A step takes as many files of one level as give the average log a run of the target size (internal/catalog/sort_picker.go), and writes:
 //
 //   - the logs that have enough records to settled files. For most bytes, this is the only copy. Its source is still in memory, and is then
 //     recycled, so the WAL is only a journal;
@@ -29,10 +29,10 @@ import (
 
 // setSortState classifies the WAL file that is sealed.
 func (b *indexChange) setSortState() {
-	f, limits := b.infos[b.f.id], b.s.e.opts.fileLimits()
+	f, limits := b.Infos[b.f.id], b.s.e.opts.fileLimits()
 	var long, longFrames int64
 	var sizes []int64
-	for entries := range b.addedEntries() {
+	for entries := range b.AddedEntries() {
 		var shape catalog.RunShape
 		for i := range entries {
 			shape.Add(&entries[i])
@@ -79,7 +79,7 @@ func (s *sealer) settle(ids []uint32) error {
 	return s.runJob(func() error {
 		b := s.newChange()
 		for _, id := range ids {
-			if info := b.info(id); info != nil {
+			if info := b.Info(id); info != nil {
 				info.Sort = catalog.SortState{Settled: true}
 			}
 		}

@@ -80,7 +80,7 @@ func (c *rewriter) isLong(r *sourceRun, f *catalog.File) (bool, error) {
 	}
 	var shape catalog.RunShape
 	long := true
-	err := c.e.index.entries(r.log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
+	err := c.e.index.Entries(r.Log, r.Base, r.Last+1, func(e *stored.Entry) (bool, error) {
 		shape.Add(e)
 		long = limits.IsLong(catalog.RunShape{Bytes: r.Bytes, Parts: shape.Parts})
 		return long, nil
@@ -92,7 +92,7 @@ func (c *rewriter) isLong(r *sourceRun, f *catalog.File) (bool, error) {
 func markQuiet(s *catalog.Step, runs []sourceRun, limits catalog.Limits) {
 	bytes := map[tp]int64{}
 	for i := range runs {
-		bytes[runs[i].log] += runs[i].Bytes
+		bytes[runs[i].Log] += runs[i].Bytes
 	}
 	level, below := s.QuietLevel(), limits.LongBytes()
 	if s.Cramped {
@@ -101,10 +101,10 @@ func markQuiet(s *catalog.Step, runs []sourceRun, limits catalog.Limits) {
 	if s.Final { // the next level gains nothing unless it is much smaller
 		below = min(below, s.Bytes/int64(max(len(bytes), 1))/finalShrink)
 	}
-	isQuiet := func(r *sourceRun) bool { return level > 0 && bytes[r.log] < below }
+	isQuiet := func(r *sourceRun) bool { return level > 0 && bytes[r.Log] < below }
 	logs := map[catalog.RetentionClass]int{}
 	for i := range runs {
-		if r := &runs[i]; isQuiet(r) && (i == 0 || r.log != runs[i-1].log) {
+		if r := &runs[i]; isQuiet(r) && (i == 0 || r.Log != runs[i-1].Log) {
 			logs[r.class]++
 		}
 	}

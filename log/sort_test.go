@@ -81,7 +81,7 @@ func (r *sortRun) produce(files, size int) {
 // parts returns the number of contiguous parts of a log.
 func (r *sortRun) parts(l *Log) (n int) {
 	var last stored.Entry
-	must(r.t, r.e.index.entries(l.id, 0, 1<<60, func(e *stored.Entry) (bool, error) {
+	must(r.t, r.e.index.Entries(l.id, 0, 1<<60, func(e *stored.Entry) (bool, error) {
 		if e.File != last.File || e.Pos-last.Pos-last.Length >= format.FrameHeaderLen+format.FrameAlign {
 			n++
 		}

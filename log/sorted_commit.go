@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -112,20 +113,20 @@ func (s *sealer) commit(f *sortedFile) error {
 
 // addSortedFile adds a file without its runs, unless the index has it.
 func (b *indexChange) addSortedFile(f *sortedFile) {
-	if b.info(f.id) != nil {
+	if b.Info(f.id) != nil {
 		return
 	}
 	var contents []byte
 	for _, r := range f.table {
 		contents = stored.Extent{Log: r.log, First: r.first, Last: r.last}.Append(contents)
 	}
-	b.setContents(f.id, contents)
+	b.SetContents(f.id, contents)
 	if len(f.holes) == 0 {
-		b.setFrames(f.id, f.frameMap())
+		b.SetFrames(f.id, f.frameMap())
 	}
-	b.infos[f.id] = &catalog.File{ID: f.id, Kind: format.FileSorted, End: f.end, SourceWAL: f.sourceWAL(), Total: f.bytes() + f.erased}
-	b.infos[f.id].Sort = f.sort
-	b.infos[f.id].Corrupt = f.corrupt
+	b.Infos[f.id] = &catalog.File{ID: f.id, Kind: format.FileSorted, End: f.end, SourceWAL: f.sourceWAL(), Total: f.bytes() + f.erased}
+	b.Infos[f.id].Sort = f.sort
+	b.Infos[f.id].Corrupt = f.corrupt
 }
 
 // byLog divides indexes of the file's table into those of each log.
@@ -167,7 +168,7 @@ func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error 
 	if err := p.removeReplaced(); err != nil {
 		return err
 	}
-	start, err := b.s.e.index.logStart(p.id)
+	start, err := b.s.e.index.LogStart(p.id)
 	if err != nil {
 		return err
 	}
@@ -209,7 +210,7 @@ func (p *replacement) findReplaced() error {
 		if p.rebuilding {
 			upTo = 1 << 62
 		}
-		err := p.b.s.e.index.runs(p.id, r.first, upTo, func(o *stored.Run) (bool, error) {
+		err := p.b.s.e.index.Runs(p.id, r.first, upTo, func(o *stored.Run) (bool, error) {
 			if o.File != p.f.id && o.SourceWAL <= r.SourceWAL && !found[o.Last] {
 				found[o.Last] = true
 				p.replaced = append(p.replaced, *o)
@@ -260,7 +261,7 @@ func (p *replacement) removeReplaced() error {
 	b := p.b
 	for i := range p.replaced {
 		o := &p.replaced[i]
-		b.removeRun(p.id, o)
+		b.RemoveRun(p.id, o)
 		b.markDeleted(p.id, o.File) // a later deletion would not find the original any more
 		if p.replacesAll(o) {       // the usual case, which must not cost the sealer a lookup for each frame
 			p.removeEntries(o.Base, o.Last)
@@ -271,12 +272,12 @@ func (p *replacement) removeReplaced() error {
 		first := offset(-1) // first and last delimit adjacent entries to remove
 		flush := func() {
 			left.RunOrigin = o.RunOrigin
-			b.addRun(p.id, &left)
+			b.AddRun(p.id, &left)
 			left = stored.Run{}
 		}
 		last, seen := offset(-1), 0
-		err := b.s.e.index.entries(p.id, o.Base, o.Last+1, func(e *stored.Entry) (bool, error) {
-			if seen++; seen%entriesPerYield == 0 {
+		err := b.s.e.index.Entries(p.id, o.Base, o.Last+1, func(e *stored.Entry) (bool, error) {
+			if seen++; seen%index.EntriesPerYield == 0 {
 				b.s.worker.Yield()
 			}
 			switch {
@@ -298,7 +299,7 @@ func (p *replacement) removeReplaced() error {
 						return err == nil, err
 					}
 					e = &k.Entry
-					b.setEntry(p.id, e)
+					b.SetEntry(p.id, e)
 				}
 				left.Add(e)
 			}
@@ -315,7 +316,7 @@ func (p *replacement) removeReplaced() error {
 
 func (p *replacement) removeEntries(first, last offset) {
 	if first >= 0 {
-		p.b.deleteEntries(p.id, first, last)
+		p.b.DeleteEntries(p.id, first, last)
 	}
 }
 
@@ -340,11 +341,11 @@ func (p *replacement) insertRun(i int, start, end offset) error {
 			}
 			e = left.Entry
 		}
-		p.b.setEntry(p.id, &e)
+		p.b.SetEntry(p.id, &e)
 		r.Add(&e)
 	}
 	r.RunOrigin = p.f.table[i].RunOrigin
-	p.b.addRun(p.id, &r)
+	p.b.AddRun(p.id, &r)
 	// Records may have been deleted since they were copied, also within the first frame.
 	entries := p.f.entries[i]
 	deleted := r.Bytes < payloadBytes(entries)

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 )
 
 // These benchmarks report the storage engine's costs as counts, bytes and CPU time. Run them with -benchtime 1x.
@@ -130,7 +131,7 @@ func BenchmarkStorageRebuild(b *testing.B) {
 				s.produce(logs, spec{size: size})
 			}
 			closeEngine(b, s.e)
-			s.must(os.RemoveAll(filepath.Join(s.dir, indexDir)))
+			s.must(os.RemoveAll(filepath.Join(s.dir, index.DirName)))
 			runtime.GC()
 			var heap, open int64
 			var done atomic.Bool

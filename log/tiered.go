@@ -160,7 +160,7 @@ func (l *Log) applyTieredStart(to offset) {
 // copies of the records that it passes, whose deletion deadline then starts (expiry.go).
 func (l *Log) noteTieredStart(to offset) {
 	t := l.rare().tiered
-	if t == nil || t.Start >= min(to, l.start) || l.cfg.SameLimits && t.Start >= l.expiry.stored.Value().loweredAt {
+	if t == nil || t.Start >= min(to, l.start) || l.cfg.SameLimits && t.Start >= l.expiry.stored.Value().LoweredAt {
 		return
 	}
 	l.changes.untiered = true

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -61,10 +62,10 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	start, bound, entries := max(from, l.start), l.sealed, l.unsealed.entries
 	l.mu.Unlock()
 	n := payloadBytes(entries[search(entries, start):])
-	take := func(s *section) (bool, error) { n += s.bytes; return true, nil }
-	err := l.e.index.summarizedRuns(l.id, start, bound, take, func(r *stored.Run) (bool, error) {
+	take := func(s *index.Section) (bool, error) { n += s.Bytes; return true, nil }
+	err := l.e.index.SummarizedRuns(l.id, start, bound, take, func(r *stored.Run) (bool, error) {
 		if r.Base < from { // a run can span a whole file
-			return true, l.e.index.entries(l.id, start, min(r.Last+1, bound), func(e *stored.Entry) (bool, error) {
+			return true, l.e.index.Entries(l.id, start, min(r.Last+1, bound), func(e *stored.Entry) (bool, error) {
 				n += payloadBytes([]stored.Entry{*e})
 				return true, nil
 			})

@@ -97,7 +97,7 @@ func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped b
 	if from >= bound {
 		return nil, false, nil
 	}
-	err = l.e.index.eachAborted(l.id, from, bound, func(a AbortedTxn) (bool, error) {
+	err = l.e.index.EachAborted(l.id, from, bound, func(a AbortedTxn) (bool, error) {
 		if a.First < to {
 			out = append(out, a)
 		}

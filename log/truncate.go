@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -276,7 +277,7 @@ func (l *Log) entryBefore(to offset) (e stored.Entry, limit offset, ok bool, err
 		return entries[i-1], to, true, nil
 	}
 	limit = min(to, l.sealed)
-	e, ok, err = l.e.index.before(l.id, limit)
+	e, ok, err = l.e.index.Before(l.id, limit)
 	return e, limit, ok, l.e.handleIndexError(err)
 }
 
@@ -284,8 +285,8 @@ func (l *Log) entryBefore(to offset) (e stored.Entry, limit offset, ok bool, err
 func (l *Log) find(o offset) (stored.Entry, bool, error) {
 	var found stored.Entry
 	ok := false
-	err := retryRepaired(func() error {
-		return l.e.index.entries(l.id, o, l.sealed, func(e *stored.Entry) (bool, error) {
+	err := index.RetryRepaired(func() error {
+		return l.e.index.Entries(l.id, o, l.sealed, func(e *stored.Entry) (bool, error) {
 			found, ok = *e, true
 			return false, nil
 		})
@@ -373,7 +374,7 @@ func (l *Log) reopenedAborts(to offset) ([]AbortedTxn, error) {
 	if to >= bound {
 		bound = to
 	}
-	out, err := l.e.index.aborted(l.id, to, bound)
+	out, err := l.e.index.Aborted(l.id, to, bound)
 	out = slices.DeleteFunc(out, func(a AbortedTxn) bool { return a.First >= to })
 	for _, a := range l.state.Producers().Aborted {
 		if a.Last >= to && a.First < to && (a.Last >= bound || !slices.ContainsFunc(out, func(b AbortedTxn) bool { return a.Last == b.Last })) {

@@ -132,7 +132,7 @@ func TestTruncatedEntryBelowLogStartIsNotIndexed(t *testing.T) {
 		for range 2 {
 			mustAppend(t, l, spec{n: 3, size: 100})
 			must(e.sealActive())
-			must(e.index.entries(l.id, 0, 1<<60, func(x *stored.Entry) (bool, error) {
+			must(e.index.Entries(l.id, 0, 1<<60, func(x *stored.Entry) (bool, error) {
 				if x.Last < 4 {
 					t.Errorf("the index has %d to %d, the log starts at 4", x.Base, x.Last)
 				}

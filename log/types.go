@@ -7,6 +7,7 @@ import (
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/producer"
 )
 
@@ -137,7 +138,7 @@ type Options struct {
 	// From then on reads and writes fail.
 	OnFailed func(error)
 
-	indexLimits        indexLimits
+	indexLimits        index.Limits
 	verifiedIndexBytes int64 // replaces maxVerifiedAtStart in tests
 }
 

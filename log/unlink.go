@@ -72,11 +72,11 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 	}
 	d := deletion{Extent: stored.Extent{Log: l.id, First: first, Last: end - 1}, file: l.touched}
 	entries := l.unsealed.entries
-	var dropped frameMap
+	var dropped stored.FrameMap
 	for i := search(entries, first); i < len(entries) && entries[i].Base < end; i++ {
 		d.unsealed += int64(entries[i].Length)
 		if entries[i].File == l.touched {
-			dropped.add(l.id, entries[i])
+			dropped.Add(l.id, entries[i])
 		}
 	}
 	if len(dropped) > 0 {
@@ -218,7 +218,7 @@ func (u *unlinker) sealDeletions(delay time.Duration) error {
 // count adds a deletion to dead. For a part of a run it assumes records of equal size.
 func (u *unlinker) count(d deletion) error {
 	u.dead[d.file] += d.unsealed
-	return u.e.index.runs(d.Log, d.First, d.Last+1, func(r *stored.Run) (bool, error) {
+	return u.e.index.Runs(d.Log, d.First, d.Last+1, func(r *stored.Run) (bool, error) {
 		share := float64(min(r.Last, d.Last)-max(r.Base, d.First)+1) / float64(r.Last-r.Base+1)
 		if r.Last <= d.Last {
 			share = 1
@@ -415,7 +415,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 	bound := l.unsealed.indexedUpTo(l.sealed)
 	cp := checkpoint{meta: l.meta(), state: l.state.Encode(), prefix: l.rare().deletedPrefix, tiered: l.rare().tiered}
 	var err error
-	cp.aborted, err = l.e.index.aborted(l.id, l.start, bound)
+	cp.aborted, err = l.e.index.Aborted(l.id, l.start, bound)
 	if err != nil {
 		l.e.fail(l.e.handleIndexError(err))
 		return cp, false

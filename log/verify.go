@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -127,7 +128,7 @@ func (v *verifier) run() error {
 	v.rebuilding = err == nil
 	x, err := v.openIndex()
 	if err == nil {
-		defer func() { _ = x.close() }()
+		defer func() { _ = x.Close() }()
 		err = v.compareIndex(ids)
 	}
 	usable := err == nil
@@ -144,7 +145,7 @@ func (v *verifier) run() error {
 	}
 	defer v.closeFile()
 	if err := v.entries(x); err != nil {
-		v.problem(fmt.Errorf("%w: %w", errIndexLost, err))
+		v.problem(fmt.Errorf("%w: %w", index.ErrLost, err))
 	}
 	return nil
 }
@@ -213,23 +214,23 @@ func (v *verifier) listedSorted(ids []uint32) map[uint32]*catalog.File {
 	return infos
 }
 
-func (v *verifier) openIndex() (*index, error) {
-	if _, err := v.fs.List(filepath.Join(v.dir, indexDir)); err != nil {
-		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
+func (v *verifier) openIndex() (*index.Index, error) {
+	if _, err := v.fs.List(filepath.Join(v.dir, index.DirName)); err != nil {
+		return nil, fmt.Errorf("%w: %w", index.ErrLost, err)
 	}
-	x, err := inspectIndex(v.fs, v.dir)
+	x, err := index.Inspect(v.fs, v.dir)
 	if err != nil {
 		return nil, err
 	}
-	v.infos, err = x.allFiles()
+	v.infos, err = x.AllFiles()
 	if err == nil {
-		v.state, err = x.engineState()
+		v.state, err = x.EngineState()
 	}
 	if err == nil {
-		err = x.checkLevels()
+		err = x.CheckLevels()
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: %w", errIndexLost, err), x.close())
+		return nil, errors.Join(fmt.Errorf("%w: %w", index.ErrLost, err), x.Close())
 	}
 	return x, nil
 }
@@ -412,13 +413,13 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 }
 
 // entries checks every key of the index.
-func (v *verifier) entries(x *index) error {
-	return x.checkKeys(
+func (v *verifier) entries(x *index.Index) error {
+	return x.CheckKeys(
 		func(id tp, e *stored.Entry) error { return v.entry(x, id, *e) },
 		func(id tp, m *stored.Meta) error { return v.meta(x, id, m) })
 }
 
-func (v *verifier) entry(x *index, id tp, e stored.Entry) error {
+func (v *verifier) entry(x *index.Index, id tp, e stored.Entry) error {
 	v.report.Entries++
 	gaps, err := v.gapFinder(x, id)
 	if err != nil {
@@ -426,7 +427,7 @@ func (v *verifier) entry(x *index, id tp, e stored.Entry) error {
 	}
 	if v.linked.has(e.File) {
 		gaps.skip(&e)
-		start, err := x.logStart(id)
+		start, err := x.LogStart(id)
 		if err != nil {
 			return err
 		}
@@ -448,7 +449,7 @@ func (v *verifier) entry(x *index, id tp, e stored.Entry) error {
 	if err != nil {
 		return err
 	}
-	if e.Last >= gaps.meta.Start { // a large deletion may have left lower entries (index_removal.go)
+	if e.Last >= gaps.meta.Start { // a large deletion may have left lower entries (internal/index/removal.go)
 		v.addToDigest(id, e.Base, e.Last, batches)
 	}
 	gaps.add(&f, batches)
@@ -520,7 +521,7 @@ func (v *verifier) closeFile() {
 	}
 }
 
-func (v *verifier) meta(x *index, id tp, m *stored.Meta) error {
+func (v *verifier) meta(x *index.Index, id tp, m *stored.Meta) error {
 	if m.IsDeleted() {
 		return nil
 	}

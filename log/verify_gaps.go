@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -96,14 +97,14 @@ type gapFinder struct {
 }
 
 // gapFinder returns the finder of a log, and creates it at the first call.
-func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
+func (v *verifier) gapFinder(x *index.Index, id tp) (*gapFinder, error) {
 	if g := v.gaps[id]; g != nil {
 		return g, nil
 	}
 	g := &gapFinder{v: v, log: id, compacted: v.claims[id].cleaned}
 	v.gaps[id] = g
 	var err error
-	g.meta, err = x.meta(id)
+	g.meta, err = x.Meta(id)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +112,7 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 	if v.rebuilding || g.meta.Incarnation == 0 { // the latter is the remnant of a deleted log (deleteUncreated)
 		g.next = math.MaxInt64
 	}
-	err = x.runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
+	err = x.Runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
 		if r.Cleaned {
 			g.compacted = true
 			g.next = max(g.next, r.Last+1)
@@ -122,7 +123,7 @@ func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
 		return nil, err
 	}
 	if v.holes == nil {
-		v.holes, err = x.holes()
+		v.holes, err = x.Holes()
 	}
 	g.holes = v.holes[id]
 	return g, err

@@ -22,7 +22,7 @@ var modules = map[string]struct {
 	"github.com/hashicorp/raft":               {[]string{"controller/quorum"}, "consensus; everyone else knows only the quorum"},
 	"github.com/hashicorp/go-hclog":           {[]string{"controller/quorum"}, "raft's logger, turned into slog"},
 	"github.com/tidwall/btree":                {[]string{"controller", "registry/internal/state"}, "persistent maps of the metadata and registry images"},
-	"github.com/cockroachdb/pebble":           {[]string{"log", "controller/quorum", "internal/env", "internal/pebbledb"}, "the index and raft's store"},
+	"github.com/cockroachdb/pebble":           {[]string{"log/internal/index", "controller/quorum", "internal/env", "internal/pebbledb"}, "the index and raft's store"},
 	"github.com/klauspost/compress":           {[]string{"kafkaproto", "telemetry", "iceberg/internal/datafile", "internal/multiplex"}, "gzip, snappy, zstd: one place that knows codecs; telemetry compresses pages of metrics, and datafile those of Parquet"},
 	"github.com/parquet-go/parquet-go":        {[]string{"iceberg/internal/datafile", "iceberg/internal/parquettest"}, "Parquet's metadata and level encoding. iceberg-go would add 6.6 MB to the binary, because even its root package imports Arrow"},
 	"github.com/golang/snappy":                {[]string{"kafkaproto"}, "validation of produced snappy, without S2's extensions; Pebble links it anyway"},

@@ -15,7 +15,7 @@ const MinProducersForDelta = 64
 func (t *Table) Encode(b []byte) []byte { return appendProducers(b, t.byID, &t.packed) }
 
 // Snapshot appends either a base, like Encode, or a delta with the producers that have written since the last base. Every result must be
-// stored, in order. log/index_producers.go has the design.
+// stored, in order. log/internal/index/producers.go has the design.
 func (t *Table) Snapshot(b []byte) (encoded []byte, delta bool) {
 	t.deltaCost += len(t.changed)
 	if t.changed != nil && t.deltaCost <= t.Size()/4 {

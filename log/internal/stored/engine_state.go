@@ -24,7 +24,7 @@ type EngineState struct {
 	// Newest is the newest WAL file whose directory entry was durable, or 0 after a clean shutdown. WAL files list only
 	// older ones, so without this field recovery would not notice that the newest one is missing.
 	Newest uint32
-	// HasDeltas indicates that indexkey.Delta may be in use; see index_producers.go.
+	// HasDeltas indicates that indexkey.Delta may be in use; see log/internal/index/producers.go.
 	HasDeltas bool
 }
 

@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"encoding/binary"
@@ -12,16 +12,16 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// dumpedKey is a key with its value, as text. It converts to log.IndexKey.
-type dumpedKey struct {
+// DumpedKey is a key with its value, as text. It converts to log.IndexKey.
+type DumpedKey struct {
 	Kind      string
 	Partition string
 	Last      *int64
 	Value     string
 }
 
-// dump calls each with every key, until it returns false.
-func (x *index) dump(each func(dumpedKey) bool) error {
+// Dump calls each with every key, until it returns false.
+func (x *Index) Dump(each func(DumpedKey) bool) error {
 	return x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) { return each(dumpKey(k, val)), nil })
 }
 
@@ -56,10 +56,10 @@ var indexKinds = map[byte]string{
 	indexkey.Checksum:     "checksum of sections",
 }
 
-func dumpKey(k, val []byte) dumpedKey {
-	out := dumpedKey{Kind: indexKinds[k[0]]}
+func dumpKey(k, val []byte) DumpedKey {
+	out := DumpedKey{Kind: indexKinds[k[0]]}
 	if out.Kind == "" {
-		return dumpedKey{Kind: "unknown", Value: hex.EncodeToString(k) + " " + hex.EncodeToString(val)}
+		return DumpedKey{Kind: "unknown", Value: hex.EncodeToString(k) + " " + hex.EncodeToString(val)}
 	}
 	var last offset
 	switch k[0] {
@@ -110,13 +110,13 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		err = errors.Join(err, s.Decode(val))
 		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d, only expired %v", id, s.Frames, s.Payload, s.DeletedAt, s.OnlyExpired()), err
 	case indexkey.Section:
-		var s section
+		var s Section
 		err := s.decode(last, val)
-		return fmt.Sprintf("offsets %d to %d, %d bytes in %d runs, %s, loose %v", s.base, s.last, s.bytes, s.runs, dumpTime(s.maxTime), s.loose), err
+		return fmt.Sprintf("offsets %d to %d, %d bytes in %d runs, %s, loose %v", s.Base, s.Last, s.Bytes, s.runs, dumpTime(s.MaxTime), s.loose), err
 	case indexkey.FirstSegment:
-		var f firstSegment
+		var f FirstSegment
 		err := f.decode(val)
-		return fmt.Sprintf("at least offsets %d to %d, %d bytes, %s", f.start, f.next-1, f.bytes, dumpTime(f.maxTime)), err
+		return fmt.Sprintf("at least offsets %d to %d, %d bytes, %s", f.Start, f.Next-1, f.Bytes, dumpTime(f.MaxTime)), err
 	case indexkey.Removal, indexkey.Checksum:
 		return fmt.Sprintf("%x", val), nil
 	case indexkey.Garbage:
@@ -125,11 +125,11 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 	case indexkey.Checked:
 		return fmt.Sprintf("%d files with checked abort markers", len(val)/4), nil
 	case indexkey.Retention:
-		s, _, err := decodeRetention(val)
-		return fmt.Sprintf("%d ms, %d bytes, lowered at offset %d", s.time, s.bytes, s.loweredAt), err
+		s, _, err := stored.DecodeRetention(val)
+		return fmt.Sprintf("%d ms, %d bytes, lowered at offset %d", s.Time, s.Bytes, s.LoweredAt), err
 	case indexkey.Frames:
 		id, keyErr := indexkey.DecodeFile(k)
-		frames, err := decodeFrameMap(val)
+		frames, err := stored.DecodeFrameMap(val)
 		return fmt.Sprintf("file %d: %d data frames", id, len(frames)), errors.Join(keyErr, err)
 	case indexkey.Contents:
 		runs := 0

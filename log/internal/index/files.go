@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"errors"
@@ -17,9 +17,9 @@ import (
 // read them, so both may be missing.
 
 // extents returns ranges that cover all runs of some files, ordered by log and offset.
-func (x *index) extents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
+func (x *Index) extents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
 	for _, id := range slices.Sorted(maps.Keys(files)) {
-		v, err := x.contents(id)
+		v, err := x.Contents(id)
 		if err != nil {
 			return nil, err
 		}
@@ -40,8 +40,8 @@ func (x *index) extents(files map[uint32]*catalog.File) (all []stored.Extent, er
 }
 
 // searchExtents is extents for files of older releases. It scans all runs.
-func (x *index) searchExtents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
-	err = x.allRuns(func(id tp, r *stored.Run) (bool, error) {
+func (x *Index) searchExtents(files map[uint32]*catalog.File) (all []stored.Extent, err error) {
+	err = x.AllRuns(func(id tp, r *stored.Run) (bool, error) {
 		if files[r.File] != nil {
 			all = append(all, stored.Extent{Log: id, First: r.Base, Last: r.Last})
 		}
@@ -50,22 +50,22 @@ func (x *index) searchExtents(files map[uint32]*catalog.File) (all []stored.Exte
 	return all, err
 }
 
-// logRun is a run together with its place in its log.
-type logRun struct {
+// LogRun is a run together with its place in its log.
+type LogRun struct {
 	stored.Run
-	log   tp
-	after offset // where the previous run of the log ends, 0 if there is none
+	Log   tp
+	After offset // where the previous run of the log ends, 0 if there is none
 }
 
-// runsIn returns the runs of some files, ordered by log and offset, from one snapshot of the index.
-func (x *index) runsIn(files map[uint32]*catalog.File) (runs []logRun, err error) {
+// RunsIn returns the runs of some files, ordered by log and offset, from one snapshot of the index.
+func (x *Index) RunsIn(files map[uint32]*catalog.File) (runs []LogRun, err error) {
 	extents, err := x.extents(files)
 	if err != nil {
 		return nil, err
 	}
 	err = pebbledb.Iterate(x.db, nil, func(it *pebble.Iterator) (err error) {
 		for _, e := range extents {
-			if n := len(runs); n > 0 && runs[n-1].log == e.Log {
+			if n := len(runs); n > 0 && runs[n-1].Log == e.Log {
 				e.First = max(e.First, runs[n-1].Last+1) // extents may overlap
 			}
 			if runs, err = appendRuns(runs, it, e, files); err != nil {
@@ -78,7 +78,7 @@ func (x *index) runsIn(files map[uint32]*catalog.File) (runs []logRun, err error
 }
 
 // appendRuns appends the runs that end within an extent and belong to one of the files.
-func appendRuns(runs []logRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*catalog.File) (_ []logRun, err error) {
+func appendRuns(runs []LogRun, it *pebble.Iterator, e stored.Extent, files map[uint32]*catalog.File) (_ []LogRun, err error) {
 	it.SetBounds(indexkey.OfLog(nil, indexkey.Run, e.Log), indexkey.OfOffset(nil, indexkey.Run, e.Log, e.Last+1))
 	from := indexkey.OfOffset(nil, indexkey.Run, e.Log, e.First)
 	last := offset(-1)
@@ -89,7 +89,7 @@ func appendRuns(runs []logRun, it *pebble.Iterator, e stored.Extent, files map[u
 		return nil, err
 	}
 	for ok := it.SeekGE(from); ok; ok = it.Next() {
-		r := logRun{log: e.Log, after: last + 1}
+		r := LogRun{Log: e.Log, After: last + 1}
 		if _, last, err = indexkey.DecodeOffset(it.Key()); err != nil {
 			return nil, err
 		}
@@ -107,17 +107,17 @@ func appendRuns(runs []logRun, it *pebble.Iterator, e stored.Extent, files map[u
 	return runs, it.Error()
 }
 
-// contents returns the encoded extents of a file, nil if an older release has written it.
-func (x *index) contents(file uint32) ([]byte, error) {
+// Contents returns the encoded extents of a file, nil if an older release has written it.
+func (x *Index) Contents(file uint32) ([]byte, error) {
 	return x.get(indexkey.OfFile(indexkey.Contents, file))
 }
 
-// frames returns the frame map of a file, if the index has one.
-func (x *index) frames(file uint32) (frames frameMap, found bool, err error) {
+// Frames returns the frame map of a file, if the index has one.
+func (x *Index) Frames(file uint32) (frames stored.FrameMap, found bool, err error) {
 	v, err := x.get(indexkey.OfFile(indexkey.Frames, file))
 	if v == nil {
 		return nil, false, err
 	}
-	frames, err = decodeFrameMap(v)
+	frames, err = stored.DecodeFrameMap(v)
 	return frames, true, err
 }

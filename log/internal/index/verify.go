@@ -1,4 +1,4 @@
-package log
+package index
 
 // The reads of an offline verification.
 
@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// allFiles returns the records of all files. After an error, it returns those that it has read.
-func (x *index) allFiles() (map[uint32]*catalog.File, error) {
+// AllFiles returns the records of all files. After an error, it returns those that it has read.
+func (x *Index) AllFiles() (map[uint32]*catalog.File, error) {
 	files := map[uint32]*catalog.File{}
 	err := x.scan([]byte{indexkey.File}, []byte{indexkey.File + 1}, func(k, val []byte) (bool, error) {
 		var f catalog.File
@@ -29,13 +29,13 @@ func (x *index) allFiles() (map[uint32]*catalog.File, error) {
 	return files, err
 }
 
-// checkLevels runs Pebble's own check of all tables.
-func (x *index) checkLevels() error {
+// CheckLevels runs Pebble's own check of all tables.
+func (x *Index) CheckLevels() error {
 	return pebbledb.Use(x.db, func(db *pebble.DB) error { return db.CheckLevels(&pebble.CheckLevelsStats{}) })
 }
 
-// checkKeys decodes the entries, runs, aborted transactions and states of all logs. It passes on every entry, and then every meta.
-func (x *index) checkKeys(entry func(tp, *stored.Entry) error, meta func(tp, *stored.Meta) error) error {
+// CheckKeys decodes the entries, runs, aborted transactions and states of all logs. It passes on every entry, and then every meta.
+func (x *Index) CheckKeys(entry func(tp, *stored.Entry) error, meta func(tp, *stored.Meta) error) error {
 	return x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) {
 		switch k[0] {
 		case indexkey.Entry:

@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"cmp"
@@ -18,12 +18,12 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// index is the Pebble instance of a directory.
+// Index is the Pebble instance of a directory.
 //
 // It changes only by ingesting sstables: one atomic change for each sealed WAL file, with all its new keys and
 // deletions, and one for each installed sorted file. Pebble's own WAL is disabled. So the index holds nothing that
 // cannot be derived from the files, and recovery can rebuild it from them. Any other write to Pebble would break that.
-type index struct {
+type Index struct {
 	db    *pebbledb.Handle
 	fs    vfs.FS
 	dir   string
@@ -33,12 +33,12 @@ type index struct {
 	summaries summaries
 	removals  pendingRemovals
 	runsRead  atomic.Int64 // by all scans, for the full-size test
-	garbage   indexGarbage
+	garbage   garbage
 	hasDeltas atomic.Bool // see stored.EngineState
 }
 
-// indexDir is the subdirectory of a data directory that holds the index.
-const indexDir = "index"
+// DirName is the subdirectory of a data directory that holds the index.
+const DirName = "index"
 
 const (
 	indexCache    = 4 << 20
@@ -52,7 +52,7 @@ const (
 	indexFormat = pebble.FormatValueSeparation
 )
 
-func indexOptions(f env.FS, readOnly bool) *pebble.Options {
+func pebbleOptions(f env.FS, readOnly bool) *pebble.Options {
 	o := &pebble.Options{
 		FS: f.VFS(), ReadOnly: readOnly,
 		DisableWAL: true, CacheSize: indexCache, MemTableSize: indexMemTable, MaxOpenFiles: indexFiles,
@@ -63,7 +63,7 @@ func indexOptions(f env.FS, readOnly bool) *pebble.Options {
 	o.Levels[0].BlockSize = 8 << 10
 	// With statistics, Pebble counts each range deletion as at least a block of the level below, and hurries to compact it. Every new log
 	// start offset would then rewrite the tables of unrelated logs. Without them, only the bytes that were ingested cause compactions,
-	// and index_garbage.go frees what was deleted.
+	// and garbage.go frees what was deleted.
 	o.DisableTableStats = true
 	// By level, from the base level on. The upper levels consist largely of range deletions: see maxTableDeletions.
 	o.TargetFileSizes = [...]int64{512 << 10, 512 << 10, 512 << 10, 512 << 10, 2 << 20, 8 << 20, 32 << 20}
@@ -71,68 +71,68 @@ func indexOptions(f env.FS, readOnly bool) *pebble.Options {
 	return o
 }
 
-// indexConfig has the parameters of an index that is opened for writing.
-type indexConfig struct {
-	fs          env.FS
-	dir         string // the data directory
-	cacheBytes  int64  // 0: the default
-	openFiles   int    // 0: the default
-	compactions int    // the maximum at a time; more than one run only if they fall behind
-	limits      indexLimits
-	task        *iosched.Task // schedules the compactions; nil: they run at full speed
-	written     *atomic.Int64 // counts their bytes
-	tables      *indexTables  // repairs corrupt tables
+// Config has the parameters of an index that is opened for writing.
+type Config struct {
+	FS          env.FS
+	Dir         string // the data directory
+	CacheBytes  int64  // 0: the default
+	OpenFiles   int    // 0: the default
+	Compactions int    // the maximum at a time; more than one run only if they fall behind
+	Limits      Limits
+	Task        *iosched.Task // schedules the compactions; nil: they run at full speed
+	Written     *atomic.Int64 // counts their bytes
+	Tables      *Tables       // repairs corrupt tables
 
 	// The callbacks may run with Pebble's locks held, so they must not use the index.
-	errClosed    error                   // the error of calls after close
-	onCorruption func(error)             // a read or a compaction has met corruption that cannot be repaired
-	onFailure    func(cause error) error // Pebble has failed; the result is the error of all later calls
+	ErrClosed    error                   // the error of calls after close
+	OnCorruption func(error)             // a read or a compaction has met corruption that cannot be repaired
+	OnFailure    func(cause error) error // Pebble has failed; the result is the error of all later calls
 }
 
-// openIndex opens or creates the index. Errors other than those of the file system wrap errIndexLost.
-func openIndex(c indexConfig) (*index, error) {
-	o := indexOptions(c.fs, false)
-	if c.task != nil {
-		o.FS = scheduledFS{o.FS, c.task, c.written}
+// Open opens or creates the index. Errors other than those of the file system wrap ErrLost.
+func Open(c Config) (*Index, error) {
+	o := pebbleOptions(c.FS, false)
+	if c.Task != nil {
+		o.FS = scheduledFS{o.FS, c.Task, c.Written}
 	}
-	o.CacheSize = cmp.Or(c.cacheBytes, o.CacheSize)
-	o.CompactionConcurrencyRange = func() (int, int) { return 1, c.compactions }
-	o.MaxOpenFiles = cmp.Or(c.openFiles, o.MaxOpenFiles)
-	x, err := openPebble(c.dir, o, pebbledb.Owner{
-		ErrClosed: c.errClosed, Repair: c.tables.repair, OnTablesChanged: c.tables.signal, OnCorruption: c.onCorruption, OnFailure: c.onFailure,
+	o.CacheSize = cmp.Or(c.CacheBytes, o.CacheSize)
+	o.CompactionConcurrencyRange = func() (int, int) { return 1, c.Compactions }
+	o.MaxOpenFiles = cmp.Or(c.OpenFiles, o.MaxOpenFiles)
+	x, err := openPebble(c.Dir, o, pebbledb.Owner{
+		ErrClosed: c.ErrClosed, Repair: c.Tables.repair, OnTablesChanged: c.Tables.signal, OnCorruption: c.OnCorruption, OnFailure: c.OnFailure,
 	})
 	if err != nil {
 		return nil, err
 	}
-	x.summaries.limits = c.limits
-	c.tables.db = x.db
+	x.summaries.limits = c.Limits
+	c.Tables.db = x.db
 	return x, nil
 }
 
-func openPebble(dir string, o *pebble.Options, owner pebbledb.Owner) (*index, error) {
-	db, err := pebbledb.Open(filepath.Join(dir, indexDir), o, owner)
+func openPebble(dir string, o *pebble.Options, owner pebbledb.Owner) (*Index, error) {
+	db, err := pebbledb.Open(filepath.Join(dir, DirName), o, owner)
 	if diskio.IsDisk(err) {
 		return nil, fmt.Errorf("open the index: %w", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errIndexLost, err)
+		return nil, fmt.Errorf("%w: %w", ErrLost, err)
 	}
-	return &index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), summaries: newSummaries(), removals: pendingRemovals{logs: map[tp]pendingRemoval{}}}, nil
+	return &Index{db: db, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), summaries: newSummaries(), removals: pendingRemovals{logs: map[tp]Removal{}}}, nil
 }
 
-// inspectIndex opens the index read-only. Corruption fails only the reads that meet it.
-func inspectIndex(f env.FS, dir string) (*index, error) {
-	return openPebble(dir, indexOptions(f, true), pebbledb.Owner{OnCorruption: func(error) {}})
+// Inspect opens the index read-only. Corruption fails only the reads that meet it.
+func Inspect(f env.FS, dir string) (*Index, error) {
+	return openPebble(dir, pebbleOptions(f, true), pebbledb.Owner{OnCorruption: func(error) {}})
 }
 
-// changeCount is incremented before and after each change, so it is odd during one.
-func (x *index) changeCount() uint32 { return x.changes.Load() }
+// ChangeCount is incremented before and after each change, so it is odd during one.
+func (x *Index) ChangeCount() uint32 { return x.changes.Load() }
 
-// close waits for the calls in progress, and fails later ones.
-func (x *index) close() error { return x.db.Close() }
+// Close waits for the calls in progress, and fails later ones.
+func (x *Index) Close() error { return x.db.Close() }
 
-// sublevels returns the number of overlapping tables in L0, which grows if Pebble's compactions fall behind. It is 0 after a failure.
-func (x *index) sublevels() (n int32) {
+// Sublevels returns the number of overlapping tables in L0, which grows if Pebble's compactions fall behind. It is 0 after a failure.
+func (x *Index) Sublevels() (n int32) {
 	_ = pebbledb.Use(x.db, func(db *pebble.DB) error {
 		n = db.Metrics().Levels[0].Sublevels
 		return nil
@@ -141,16 +141,16 @@ func (x *index) sublevels() (n int32) {
 }
 
 // get returns a copy of the value, nil if there is none.
-func (x *index) get(key []byte) (v []byte, err error) {
-	err = retryRepaired(func() (err error) {
+func (x *Index) get(key []byte) (v []byte, err error) {
+	err = RetryRepaired(func() (err error) {
 		v, err = x.db.Get(key)
 		return err
 	})
-	return v, indexReadError(err)
+	return v, readError(err)
 }
 
 // stored.EngineState returns the zero value for an empty index.
-func (x *index) engineState() (state stored.EngineState, err error) {
+func (x *Index) EngineState() (state stored.EngineState, err error) {
 	v, err := x.get([]byte{indexkey.Engine})
 	if err == nil && v != nil {
 		err = state.Decode(v)
@@ -159,7 +159,7 @@ func (x *index) engineState() (state stored.EngineState, err error) {
 }
 
 // scan calls fn with keys and values from lower up to but not including upper, until it returns false.
-func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
+func (x *Index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
 	var fnErr error
 	err := pebbledb.Iterate(x.db, &pebble.IterOptions{LowerBound: lower, UpperBound: upper}, func(it *pebble.Iterator) error {
 		for more := it.First(); more; more = more && fnErr == nil && it.Next() {
@@ -171,12 +171,12 @@ func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) er
 		}
 		return it.Error()
 	})
-	return errors.Join(fnErr, indexReadError(err))
+	return errors.Join(fnErr, readError(err))
 }
 
-// entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid
+// Entries calls fn with the entries of a log that overlap [from, upTo), until fn returns false. Each entry is valid
 // only during the call.
-func (x *index) entries(id tp, from, upTo offset, fn func(e *stored.Entry) (bool, error)) error {
+func (x *Index) Entries(id tp, from, upTo offset, fn func(e *stored.Entry) (bool, error)) error {
 	if from >= upTo {
 		return nil
 	}
@@ -197,12 +197,12 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *stored.Entry) (bool
 	})
 }
 
-// before returns the last entry of a log that starts below o.
+// Before returns the last entry of a log that starts below o.
 //
 // It uses a single iterator, which sees a snapshot of the index. With two lookups, one for the entry at o and one for
 // the entry before it, a rewrite could replace the entries in between, and both would find nothing. Truncate would
 // then remove the whole log.
-func (x *index) before(id tp, o offset) (e stored.Entry, ok bool, err error) {
+func (x *Index) Before(id tp, o offset) (e stored.Entry, ok bool, err error) {
 	bounds := &pebble.IterOptions{LowerBound: indexkey.OfLog(nil, indexkey.Entry, id), UpperBound: indexkey.AfterLog(nil, indexkey.Entry, id)}
 	err = pebbledb.Iterate(x.db, bounds, func(it *pebble.Iterator) (err error) {
 		read := func() error {
@@ -226,11 +226,11 @@ func (x *index) before(id tp, o offset) (e stored.Entry, ok bool, err error) {
 		}
 		return errors.Join(err, it.Error())
 	})
-	return e, ok && err == nil, indexReadError(err)
+	return e, ok && err == nil, readError(err)
 }
 
-// runs calls fn with the runs of a log that overlap [from, upTo), until fn returns false.
-func (x *index) runs(id tp, from, upTo offset, fn func(r *stored.Run) (bool, error)) error {
+// Runs calls fn with the runs of a log that overlap [from, upTo), until fn returns false.
+func (x *Index) Runs(id tp, from, upTo offset, fn func(r *stored.Run) (bool, error)) error {
 	if from >= upTo {
 		return nil
 	}
@@ -242,12 +242,12 @@ func (x *index) runs(id tp, from, upTo offset, fn func(r *stored.Run) (bool, err
 	})
 }
 
-// allRuns calls fn with the runs of all logs, one log after the other.
-func (x *index) allRuns(fn func(id tp, r *stored.Run) (bool, error)) error {
+// AllRuns calls fn with the runs of all logs, one log after the other.
+func (x *Index) AllRuns(fn func(id tp, r *stored.Run) (bool, error)) error {
 	return x.scanRuns([]byte{indexkey.Run}, []byte{indexkey.Run + 1}, fn)
 }
 
-func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *stored.Run) (bool, error)) error {
+func (x *Index) scanRuns(lower, upper []byte, fn func(id tp, r *stored.Run) (bool, error)) error {
 	read := int64(0)
 	defer func() { x.runsRead.Add(read) }()
 	return x.scan(lower, upper, func(k, v []byte) (bool, error) {
@@ -264,8 +264,8 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *stored.Run) (boo
 	})
 }
 
-// holes returns the holes of all logs. A lookup for each log would take quadratic time (index_delete.go).
-func (x *index) holes() (map[tp][]stored.Hole, error) {
+// Holes returns the holes of all logs. A lookup for each log would take quadratic time (delete.go).
+func (x *Index) Holes() (map[tp][]stored.Hole, error) {
 	holes := map[tp][]stored.Hole{}
 	err := x.scan([]byte{indexkey.Hole}, []byte{indexkey.Hole + 1}, func(k, v []byte) (bool, error) {
 		var h stored.Hole
@@ -280,8 +280,8 @@ func (x *index) holes() (map[tp][]stored.Hole, error) {
 	return holes, nil
 }
 
-// meta returns the stored meta of a log, or the zero value.
-func (x *index) meta(id tp) (m stored.Meta, err error) {
+// Meta returns the stored meta of a log, or the zero value.
+func (x *Index) Meta(id tp) (m stored.Meta, err error) {
 	v, err := x.get(indexkey.OfLog(nil, indexkey.Meta, id))
 	if err != nil || v == nil {
 		return m, err
@@ -290,8 +290,8 @@ func (x *index) meta(id tp) (m stored.Meta, err error) {
 	return m, err
 }
 
-// logStart returns the local log start offset that is stored in the index.
-func (x *index) logStart(id tp) (offset, error) {
-	m, err := x.meta(id)
+// LogStart returns the local log start offset that is stored in the index.
+func (x *Index) LogStart(id tp) (offset, error) {
+	m, err := x.Meta(id)
 	return m.Start, err
 }

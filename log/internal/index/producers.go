@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"github.com/streambus/streambus/log/internal/indexkey"
@@ -13,8 +13,8 @@ import (
 // Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then stored.EngineState has a field that
 // makes those releases rebuild the index.
 
-// setState stores the result of snapshot.
-func (b *indexBatch) setState(id tp, encoded []byte, delta bool) {
+// SetState stores the result of snapshot.
+func (b *Batch) SetState(id tp, encoded []byte, delta bool) {
 	deltas := &b.x.hasDeltas
 	if delta {
 		deltas.Store(true)
@@ -27,8 +27,8 @@ func (b *indexBatch) setState(id tp, encoded []byte, delta bool) {
 	}
 }
 
-// state reads the leader epochs and the producers of a log.
-func (x *index) state(id tp) (*stored.LogState, error) {
+// State reads the leader epochs and the producers of a log.
+func (x *Index) State(id tp) (*stored.LogState, error) {
 	s := &stored.LogState{}
 	v, err := x.get(indexkey.OfLog(nil, indexkey.State, id))
 	if err != nil || v == nil {
@@ -52,31 +52,31 @@ func (x *index) state(id tp) (*stored.LogState, error) {
 	return s, nil
 }
 
-// mergeDeltas replaces every base and its delta by a new base. It follows the last seal.
-func (x *index) mergeDeltas() error {
+// MergeDeltas replaces every base and its delta by a new base. It follows the last seal.
+func (x *Index) MergeDeltas() error {
 	if !x.hasDeltas.Load() {
 		return nil
 	}
-	b := x.newBatch(nil, nil) // it changes no run
+	b := x.NewBatch(nil, nil) // it changes no run
 	err := x.scan([]byte{indexkey.Delta}, []byte{indexkey.Delta + 1}, func(k, _ []byte) (bool, error) {
 		id, err := indexkey.DecodeLog(k)
 		if err != nil {
 			return false, err
 		}
-		state, err := x.state(id)
+		state, err := x.State(id)
 		if err == nil {
-			b.setState(id, state.Encode(), false)
+			b.SetState(id, state.Encode(), false)
 		}
 		return true, err
 	})
 	if err != nil {
 		return err
 	}
-	state, err := x.engineState()
+	state, err := x.EngineState()
 	if err != nil {
 		return err
 	}
 	state.HasDeltas = false
 	b.set([]byte{indexkey.Engine}, state.Encode())
-	return b.apply()
+	return b.Apply()
 }

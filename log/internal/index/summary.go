@@ -1,4 +1,4 @@
-package log
+package index
 
 // Summaries: the level of the index above runs
 //
@@ -8,9 +8,9 @@ package log
 //
 // A summary is optional, because readers scan the runs of a log without one. It has two sources:
 //
-//   - The sealer derives it from the runs, in a job of its own (deriveSummaries). It does so for a log that a reader has found to be large, or
+//   - The sealer derives it from the runs, in a job of its own (DeriveSummaries). It does so for a log that a reader has found to be large, or
 //     that keeps growing. So an index rebuild and an upgrade need not know about summaries.
-//   - Every change of the index applies the runs that it adds and removes (indexBatch.countRun), without reading others. That keeps the
+//   - Every change of the index applies the runs that it adds and removes (Batch.CountRun), without reading others. That keeps the
 //     sums exact. But if it removes the run with an extreme value of a section, such as the largest timestamp, the old value is only a
 //     bound. The section is then loose. The sealer derives it again, as it does a section that has become too long.
 //
@@ -34,73 +34,73 @@ import (
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
-// indexLimits are the numbers of runs that structure the sealer's work. Tests lower them.
-type indexLimits struct {
-	sectionRuns int // in a new section; it is divided at twice as many
-	changeRuns  int // after which a change turns to no further log
+// Limits are the numbers of runs that structure the sealer's work. Tests lower them.
+type Limits struct {
+	SectionRuns int // in a new section; it is divided at twice as many
+	ChangeRuns  int // after which a change turns to no further log
 }
 
-var defaultIndexLimits = indexLimits{sectionRuns: 256, changeRuns: 64 << 10}
+var DefaultLimits = Limits{SectionRuns: 256, ChangeRuns: 64 << 10}
 
 // summaryRuns is the number of runs from which a log gets a summary.
-func (m indexLimits) summaryRuns() int { return max(m.sectionRuns/16, 1) }
+func (m Limits) summaryRuns() int { return max(m.SectionRuns/16, 1) }
 
 // probeOdds: one in this many changes of a log without a summary has its runs counted.
 const probeOdds = 32
 
-// section summarizes the runs of a log whose last offsets are at least from, and below the from of the next section. The first section also
+// Section summarizes the runs of a log whose last offsets are at least from, and below the from of the next section. The first section also
 // has any lower ones.
-type section struct {
+type Section struct {
 	from        offset
-	base        offset // of the first run
-	first, last offset // the last offsets of the first and the last run
-	maxTime     int64
-	bytes       int64
+	Base        offset // of the first run
+	first, Last offset // the last offsets of the first and the last run
+	MaxTime     int64
+	Bytes       int64
 	runs        int32
-	loose       bool // base, first, last and maxTime are only bounds
-	irregular   bool // a run is in a linked file or has no timestamp, so its maxTime cannot stand for its records
+	loose       bool // base, first, last and MaxTime are only bounds
+	Irregular   bool // a run is in a linked file or has no timestamp, so its MaxTime cannot stand for its records
 }
 
-func sectionOf(r *stored.Run) section {
-	return section{
-		from: r.Last, base: r.Base, first: r.Last, last: r.Last, maxTime: r.MaxTime, bytes: r.Bytes, runs: 1,
-		irregular: r.SourceWAL == 0 || r.MaxTime < 0,
+func sectionOf(r *stored.Run) Section {
+	return Section{
+		from: r.Last, Base: r.Base, first: r.Last, Last: r.Last, MaxTime: r.MaxTime, Bytes: r.Bytes, runs: 1,
+		Irregular: r.SourceWAL == 0 || r.MaxTime < 0,
 	}
 }
 
 // add adds the runs of o. Either may have none.
-func (s *section) add(o section) {
+func (s *Section) add(o Section) {
 	switch {
 	case o.runs == 0:
 	case s.runs == 0:
 		*s = o
 	default:
-		s.base = min(s.base, o.base)
+		s.Base = min(s.Base, o.Base)
 		s.first = min(s.first, o.first)
-		s.last = max(s.last, o.last)
-		s.maxTime = max(s.maxTime, o.maxTime)
-		s.bytes += o.bytes
+		s.Last = max(s.Last, o.Last)
+		s.MaxTime = max(s.MaxTime, o.MaxTime)
+		s.Bytes += o.Bytes
 		s.runs += o.runs
-		s.irregular = s.irregular || o.irregular
+		s.Irregular = s.Irregular || o.Irregular
 	}
 }
 
 // sectionEdit has the runs that a change adds to a section, and those that it removes.
-type sectionEdit struct{ added, removed section }
+type sectionEdit struct{ added, removed Section }
 
-func (d *sectionEdit) apply(s section) section {
+func (d *sectionEdit) apply(s Section) Section {
 	s.add(d.added)
 	if d.removed.runs == 0 {
 		return s
 	}
-	s.bytes -= d.removed.bytes
+	s.Bytes -= d.removed.Bytes
 	s.runs -= d.removed.runs
 	// An extreme value is certain to stay if no removed run has it, or if an added one does, as after sorting.
-	for _, extreme := range [...]func(*section) int64{
-		func(s *section) int64 { return int64(s.base) },
-		func(s *section) int64 { return int64(s.first) },
-		func(s *section) int64 { return int64(s.last) },
-		func(s *section) int64 { return s.maxTime },
+	for _, extreme := range [...]func(*Section) int64{
+		func(s *Section) int64 { return int64(s.Base) },
+		func(s *Section) int64 { return int64(s.first) },
+		func(s *Section) int64 { return int64(s.Last) },
+		func(s *Section) int64 { return s.MaxTime },
 	} {
 		stays := extreme(&d.removed) != extreme(&s) || d.added.runs > 0 && extreme(&d.added) == extreme(&s)
 		s.loose = s.loose || !stays
@@ -109,7 +109,7 @@ func (d *sectionEdit) apply(s section) section {
 }
 
 // summary has the sections of a log, in order. Readers share it, so it is replaced and never modified.
-type summary []section
+type summary []Section
 
 // sectionFor returns the index of the section to which the run with a last offset belongs.
 func (m summary) sectionFor(last offset) int {
@@ -118,20 +118,20 @@ func (m summary) sectionFor(last offset) int {
 
 // summaries holds the summaries of an index. They change right after the index does, and before a seal raises Log.sealed.
 type summaries struct {
-	limits indexLimits
+	limits Limits
 	// Only the goroutine that changes the index uses the next two.
 	checksum uint64
 	stale    bool // the index has keys of discarded summaries
 
 	mu   sync.RWMutex
 	logs map[tp]summary
-	due  map[tp]bool // the logs for deriveSummaries
+	due  map[tp]bool // the logs for DeriveSummaries
 
-	firstSegments map[tp]firstSegment // guarded by mu too
+	firstSegments map[tp]FirstSegment // guarded by mu too
 }
 
 func newSummaries() summaries {
-	return summaries{limits: defaultIndexLimits, logs: map[tp]summary{}, due: map[tp]bool{}, firstSegments: map[tp]firstSegment{}}
+	return summaries{limits: DefaultLimits, logs: map[tp]summary{}, due: map[tp]bool{}, firstSegments: map[tp]FirstSegment{}}
 }
 
 func (a *summaries) of(id tp) summary {
@@ -161,12 +161,12 @@ func (a *summaries) takeDue() []tp {
 	return slices.SortedFunc(maps.Keys(due), tp.Compare)
 }
 
-func (a *summaries) isDue(s section) bool { return s.loose || int(s.runs) >= 2*a.limits.sectionRuns }
+func (a *summaries) isDue(s Section) bool { return s.loose || int(s.runs) >= 2*a.limits.SectionRuns }
 
 // summaryUpdate is the effect of a change on the summaries.
 type summaryUpdate struct {
 	logs          map[tp]summary      // an empty one is removed
-	firstSegments map[tp]firstSegment // likewise
+	firstSegments map[tp]FirstSegment // likewise
 	checksum      uint64              // to add
 	stored        bool                // the change stores the checksum, and removes stale keys
 }
@@ -187,7 +187,7 @@ func (a *summaries) apply(u summaryUpdate) {
 	}
 	for id, f := range u.firstSegments {
 		a.firstSegments[id] = f
-		if f.bytes == 0 {
+		if f.Bytes == 0 {
 			delete(a.firstSegments, id)
 		}
 	}
@@ -210,7 +210,7 @@ type summaryEdit struct {
 }
 
 // countInSummary is the part of countRun that maintains the log's summary.
-func (b *indexBatch) countInSummary(id tp, r *stored.Run, sign int) {
+func (b *Batch) countInSummary(id tp, r *stored.Run, sign int) {
 	all := &b.x.summaries
 	m := b.summaryEdits[id]
 	if m == nil {
@@ -238,18 +238,18 @@ func (b *indexBatch) countInSummary(id tp, r *stored.Run, sign int) {
 }
 
 // setSummaries adds the keys of the changed sections and of the checksum to the change.
-func (b *indexBatch) setSummaries() {
+func (b *Batch) setSummaries() {
 	all, u := &b.x.summaries, &b.summaries
 	for id, m := range b.summaryEdits {
 		edited, growth := slices.Clone(m.old), int64(0)
 		for i, d := range m.edits {
 			edited[i] = d.apply(edited[i])
-			growth += d.added.bytes - d.removed.bytes
+			growth += d.added.Bytes - d.removed.Bytes
 		}
 		if growth < 0 {
-			b.dropFirstSegment(id)
+			b.DropFirstSegment(id)
 		}
-		u.logs[id] = slices.DeleteFunc(edited, func(s section) bool { return s.runs == 0 })
+		u.logs[id] = slices.DeleteFunc(edited, func(s Section) bool { return s.runs == 0 })
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(u.logs), tp.Compare) {
 		b.setSections(id, all.of(id), u.logs[id])
@@ -271,7 +271,7 @@ func (b *indexBatch) setSummaries() {
 }
 
 // setSections writes the differences between two summaries of a log.
-func (b *indexBatch) setSections(id tp, old, next summary) {
+func (b *Batch) setSections(id tp, old, next summary) {
 	for len(old)+len(next) > 0 {
 		if len(next) == 0 || len(old) > 0 && old[0].from < next[0].from {
 			b.set(indexkey.OfOffset(nil, indexkey.Section, id, old[0].from), nil)
@@ -288,13 +288,13 @@ func (b *indexBatch) setSections(id tp, old, next summary) {
 	}
 }
 
-// deriveSummaries derives the summaries that are due, as many as one batch may read, and reports whether any has changed. A log that fails
+// DeriveSummaries derives the summaries that are due, as many as one batch may read, and reports whether any has changed. A log that fails
 // is due again once it is read or changed.
-func (b *indexBatch) deriveSummaries() (changed bool, _ error) {
+func (b *Batch) DeriveSummaries() (changed bool, _ error) {
 	all := &b.x.summaries
 	var failed error
 	for _, id := range all.takeDue() {
-		if b.runsRead > 0 && b.isFull() {
+		if b.RunsRead > 0 && b.IsFull() {
 			all.markDue(id)
 			continue
 		}
@@ -310,7 +310,7 @@ func (b *indexBatch) deriveSummaries() (changed bool, _ error) {
 }
 
 // deriveSummary replaces the sections that are due. Without any sections, it reads all runs, and returns nil if they are few.
-func (b *indexBatch) deriveSummary(id tp, old summary) (derived summary, err error) {
+func (b *Batch) deriveSummary(id tp, old summary) (derived summary, err error) {
 	all := &b.x.summaries
 	if old == nil {
 		derived, err = b.appendSections(nil, id, 0, math.MaxInt64)
@@ -322,7 +322,7 @@ func (b *indexBatch) deriveSummary(id tp, old summary) (derived summary, err err
 	for _, s := range old {
 		if !all.isDue(s) {
 			derived = append(derived, s)
-		} else if derived, err = b.appendSections(derived, id, s.first, s.last); err != nil {
+		} else if derived, err = b.appendSections(derived, id, s.first, s.Last); err != nil {
 			return nil, err
 		}
 	}
@@ -330,48 +330,48 @@ func (b *indexBatch) deriveSummary(id tp, old summary) (derived summary, err err
 }
 
 // appendSections appends the sections of the runs whose last offsets are from first to last.
-func (b *indexBatch) appendSections(m summary, id tp, first, last offset) (summary, error) {
+func (b *Batch) appendSections(m summary, id tp, first, last offset) (summary, error) {
 	x, before := b.x, len(m)
-	b.runsRead += x.summaries.limits.sectionRuns // the cost of the lookup
+	b.RunsRead += x.summaries.limits.SectionRuns // the cost of the lookup
 	b.worker.Yield()
 	lower, upper := indexkey.OfOffset(nil, indexkey.Run, id, first), append(indexkey.OfOffset(nil, indexkey.Run, id, last), 0)
 	err := x.scanRuns(lower, upper, func(_ tp, r *stored.Run) (bool, error) {
-		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.sectionRuns {
-			m = append(m, section{})
+		if len(m) == before || int(m[len(m)-1].runs) == x.summaries.limits.SectionRuns {
+			m = append(m, Section{})
 		}
 		m[len(m)-1].add(sectionOf(r))
-		b.noteRunRead()
+		b.NoteRunRead()
 		return true, nil
 	})
 	return m, err
 }
 
-func (s *section) encode() []byte {
-	b := []byte{varint.Flag(s.loose) | varint.Flag(s.irregular)<<1}
+func (s *Section) encode() []byte {
+	b := []byte{varint.Flag(s.loose) | varint.Flag(s.Irregular)<<1}
 	b = binary.AppendVarint(b, int64(s.first-s.from))
-	for _, v := range [...]int64{int64(s.first - s.base), int64(s.last - s.first), s.bytes, int64(s.runs)} {
+	for _, v := range [...]int64{int64(s.first - s.Base), int64(s.Last - s.first), s.Bytes, int64(s.runs)} {
 		b = binary.AppendUvarint(b, uint64(v))
 	}
-	return binary.AppendVarint(b, s.maxTime)
+	return binary.AppendVarint(b, s.MaxTime)
 }
 
-func (s *section) decode(from offset, v []byte) error {
+func (s *Section) decode(from offset, v []byte) error {
 	r := varint.Reader{Rest: v}
 	flags := r.Byte()
-	*s = section{from: from, first: from + offset(r.Int()), loose: flags&1 != 0, irregular: flags&2 != 0}
-	s.base = s.first - offset(r.Uint())
-	s.last = s.first + offset(r.Uint())
-	s.bytes = int64(r.Uint())
+	*s = Section{from: from, first: from + offset(r.Int()), loose: flags&1 != 0, Irregular: flags&2 != 0}
+	s.Base = s.first - offset(r.Uint())
+	s.Last = s.first + offset(r.Uint())
+	s.Bytes = int64(r.Uint())
 	s.runs = int32(r.Uint())
-	s.maxTime = r.Int()
-	if r.Bad || len(r.Rest) > 0 || s.base < 0 || s.runs <= 0 {
+	s.MaxTime = r.Int()
+	if r.Bad || len(r.Rest) > 0 || s.Base < 0 || s.runs <= 0 {
 		return indexkey.ErrMalformed
 	}
 	return nil
 }
 
 // loadSummaries loads the summaries, unless the files have changed since they were stored.
-func (x *index) loadSummaries(files map[uint32]*catalog.File) error {
+func (x *Index) loadSummaries(files map[uint32]*catalog.File) error {
 	u := summaryUpdate{}
 	for _, f := range files {
 		u.checksum += liveChecksum(f.ID, f.Live)
@@ -392,10 +392,10 @@ func (x *index) loadSummaries(files map[uint32]*catalog.File) error {
 	return err
 }
 
-func (x *index) storedSummaries() (map[tp]summary, error) {
+func (x *Index) storedSummaries() (map[tp]summary, error) {
 	logs := map[tp]summary{}
 	err := x.scan([]byte{indexkey.Section}, []byte{indexkey.Section + 1}, func(k, v []byte) (bool, error) {
-		var s section
+		var s Section
 		id, from, err := indexkey.DecodeOffset(k)
 		err = errors.Join(err, s.decode(from, v))
 		logs[id] = append(logs[id], s)
@@ -404,18 +404,18 @@ func (x *index) storedSummaries() (map[tp]summary, error) {
 	return logs, err
 }
 
-// hasSummary reports whether a log has a summary.
-func (x *index) hasSummary(id tp) bool { return x.summaries.of(id) != nil }
+// HasSummary reports whether a log has a summary.
+func (x *Index) HasSummary(id tp) bool { return x.summaries.of(id) != nil }
 
-// summariesDue reports whether deriveSummaries has work.
-func (x *index) summariesDue() bool { return x.summaries.anyDue() }
+// SummariesDue reports whether DeriveSummaries has work.
+func (x *Index) SummariesDue() bool { return x.summaries.anyDue() }
 
-// summarizedRuns is runs, but first offers each exact section within [from, upTo) to take. If that returns true, each does not see the runs
+// SummarizedRuns is runs, but first offers each exact section within [from, upTo) to take. If that returns true, each does not see the runs
 // of the section. A rewrite may join runs meanwhile, so each may see one that begins in the section before.
-func (x *index) summarizedRuns(id tp, from, upTo offset, take func(*section) (bool, error), each func(*stored.Run) (bool, error)) error {
+func (x *Index) SummarizedRuns(id tp, from, upTo offset, take func(*Section) (bool, error), each func(*stored.Run) (bool, error)) error {
 	m, more, scanned := x.summaries.of(id), true, 0
 	scan := func(upTo offset) error {
-		return x.runs(id, from, upTo, func(r *stored.Run) (_ bool, err error) {
+		return x.Runs(id, from, upTo, func(r *stored.Run) (_ bool, err error) {
 			from = r.Last + 1
 			scanned++
 			more, err = each(r)
@@ -425,13 +425,13 @@ func (x *index) summarizedRuns(id tp, from, upTo offset, take func(*section) (bo
 	for i := m.sectionFor(from); i < len(m) && from < upTo; i++ {
 		s, taken := &m[i], false
 		var err error
-		if !s.loose && s.base >= from && s.last < upTo {
+		if !s.loose && s.Base >= from && s.Last < upTo {
 			taken, err = take(s)
 		}
 		if taken {
-			from = s.last + 1
+			from = s.Last + 1
 		} else if err == nil {
-			err = scan(min(s.last+1, upTo))
+			err = scan(min(s.Last+1, upTo))
 		}
 		if err != nil || !more {
 			return err
@@ -444,28 +444,28 @@ func (x *index) summarizedRuns(id tp, from, upTo offset, take func(*section) (bo
 	return err
 }
 
-// size returns the bytes in the runs of a log that have offsets from start up to bound.
-func (x *index) size(id tp, start, bound offset) (bytes int64, err error) {
+// Size returns the bytes in the runs of a log that have offsets from start up to bound.
+func (x *Index) Size(id tp, start, bound offset) (bytes int64, err error) {
 	if start >= bound {
 		return 0, nil
 	}
 	if m := x.summaries.of(id); m != nil && m[0].first >= start {
-		start = min(start, m[0].base) // the first run counts as a whole, so its section does too
+		start = min(start, m[0].Base) // the first run counts as a whole, so its section does too
 	}
-	err = x.summarizedRuns(id, start, bound,
-		func(s *section) (bool, error) { bytes += s.bytes; return true, nil },
+	err = x.SummarizedRuns(id, start, bound,
+		func(s *Section) (bool, error) { bytes += s.Bytes; return true, nil },
 		func(r *stored.Run) (bool, error) { bytes += r.Bytes; return true, nil })
 	return bytes, err
 }
 
-// compareSummaries describes a summary that differs from the runs of its log, or from its keys. The index must not change meanwhile.
-func (x *index) compareSummaries() (difference string, err error) {
+// CompareSummaries describes a summary that differs from the runs of its log, or from its keys. The index must not change meanwhile.
+func (x *Index) CompareSummaries() (difference string, err error) {
 	x.summaries.mu.RLock()
 	logs := maps.Clone(x.summaries.logs)
 	x.summaries.mu.RUnlock()
 	for id, m := range logs {
 		scanned := make(summary, len(m))
-		err := x.runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
+		err := x.Runs(id, 0, math.MaxInt64, func(r *stored.Run) (bool, error) {
 			scanned[m.sectionFor(r.Last)].add(sectionOf(r))
 			return true, nil
 		})
@@ -476,9 +476,9 @@ func (x *index) compareSummaries() (difference string, err error) {
 			want := scanned[i]
 			if s.loose {
 				want.add(s) // which must widen the bounds to those of s, and no further
-				want.bytes, want.runs = scanned[i].bytes, scanned[i].runs
+				want.Bytes, want.runs = scanned[i].Bytes, scanned[i].runs
 			}
-			want.from, want.loose, want.irregular = s.from, s.loose, want.irregular || s.irregular
+			want.from, want.loose, want.Irregular = s.from, s.loose, want.Irregular || s.Irregular
 			if s != want {
 				return fmt.Sprintf("log %s has the section %+v, but its runs are %+v", id, s, scanned[i]), nil
 			}

@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-func mustSucceed(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -22,11 +22,11 @@ func mustSucceed(t *testing.T, err error) {
 }
 
 // emptyIndex opens an index in memory.
-func emptyIndex(t *testing.T) *index {
+func emptyIndex(t *testing.T) *Index {
 	t.Helper()
-	x, err := openPebble("/", indexOptions(env.NewMem(), false), pebbledb.Owner{})
-	mustSucceed(t, err)
-	t.Cleanup(func() { mustSucceed(t, x.close()) })
+	x, err := openPebble("/", pebbleOptions(env.NewMem(), false), pebbledb.Owner{})
+	must(t, err)
+	t.Cleanup(func() { must(t, x.Close()) })
 	return x
 }
 
@@ -36,14 +36,14 @@ func TestBatchYieldsEntriesInOrderAndTakesNoMemoryForThem(t *testing.T) {
 	for o := range offset(frames) {
 		entries = append(entries, stored.Entry{Base: o + 1, Last: o + 1, File: 7, Length: 100})
 	}
-	b := emptyIndex(t).newBatch(nil, func(uint32) *catalog.File { return nil })
-	b.setEntry(tp{}, &stored.Entry{File: 6})
-	b.setEntry(tp{}, &stored.Entry{Last: 5, File: 6}) // the later one wins
+	b := emptyIndex(t).NewBatch(nil, func(uint32) *catalog.File { return nil })
+	b.SetEntry(tp{}, &stored.Entry{File: 6})
+	b.SetEntry(tp{}, &stored.Entry{Last: 5, File: 6}) // the later one wins
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	b.setMeta(tp{}, []byte{1})
-	b.addEntries(tp{}, entries)
-	b.addRun(tp{}, &stored.Run{Base: 1, Last: frames, File: 7, Bytes: 100 * frames})
+	b.SetMeta(tp{}, []byte{1})
+	b.AddEntries(tp{}, entries)
+	b.AddRun(tp{}, &stored.Run{Base: 1, Last: frames, File: 7, Bytes: 100 * frames})
 	var last []byte
 	keys := 0
 	for key := range b.write().keys() {
@@ -69,7 +69,7 @@ func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
 		x := emptyIndex(t)
 		key := func(n int) []byte { return indexkey.OfOffset(nil, indexkey.Hole, tp{}, offset(n)) }
 		const ranges = 3*maxTableDeletions + 1
-		var old, change indexWrite
+		var old, change write
 		for i := range ranges {
 			for n := 3 * i; n < 3*i+3; n++ {
 				old.sets = append(old.sets, keyValue{key(n), []byte("old")})
@@ -79,8 +79,8 @@ func TestChangeWithManyRangeDeletionsIsAppliedWhole(t *testing.T) {
 				change.sets = append(change.sets, keyValue{key(3 * i), []byte("new")})
 			}
 		}
-		mustSucceed(t, x.ingest(&old))
-		mustSucceed(t, x.ingest(&change))
+		must(t, x.ingest(&old))
+		must(t, x.ingest(&change))
 		for n := range 3 * ranges {
 			want := [...]string{"new", "", "old"}[n%3]
 			if n%3 == 0 && n/3 > maxTableDeletions {

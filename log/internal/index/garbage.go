@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // How deleted keys leave the index.
 //
-// Pebble's table statistics are disabled (indexOptions), so it does not know how much a deletion frees. It compacts the
+// Pebble's table statistics are disabled (pebbleOptions), so it does not know how much a deletion frees. It compacts the
 // tables that overlap the fewest bytes of the next level. A small table whose range deletion covers many bytes is the
 // worst such choice, and is never compacted unless new keys arrive in that range. None do after a topic's deletion, or
 // below the start offset of a large log.
@@ -33,13 +33,13 @@ const (
 	storedKeyBytes = 8
 )
 
-// indexGarbage counts the bytes that were deleted since the last compaction of the whole index.
-type indexGarbage struct {
+// garbage counts the bytes that were deleted since the last compaction of the whole index.
+type garbage struct {
 	bytes  atomic.Int64
 	stored int64 // the value of indexkey.Garbage; only ingest uses it
 }
 
-func (x *index) loadGarbage() error {
+func (x *Index) loadGarbage() error {
 	v, err := x.get([]byte{indexkey.Garbage})
 	n, _ := binary.Uvarint(v)
 	x.garbage.stored = int64(n)
@@ -48,7 +48,7 @@ func (x *index) loadGarbage() error {
 }
 
 // withGarbage returns the change with the new count, and the bytes that it deletes.
-func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) {
+func (x *Index) withGarbage(w write) (_ *write, deleted, total int64) {
 	deleted = x.deletedBytes(&w)
 	if total = x.garbage.bytes.Load() + deleted; total != x.garbage.stored {
 		w.sets = append(slices.Clip(w.sets), keyValue{[]byte{indexkey.Garbage}, binary.AppendUvarint(nil, uint64(total))})
@@ -58,7 +58,7 @@ func (x *index) withGarbage(w indexWrite) (_ *indexWrite, deleted, total int64) 
 
 // deletedBytes estimates the bytes that a change deletes. It ignores read errors, which must not prevent the deletion
 // of a corrupt range.
-func (x *index) deletedBytes(w *indexWrite) (n int64) {
+func (x *Index) deletedBytes(w *write) (n int64) {
 	for _, kv := range w.sets {
 		if kv.value == nil && (kv.key[0] == indexkey.Contents || kv.key[0] == indexkey.Frames) { // the only large values that are deleted by key
 			v, _ := x.get(kv.key)
@@ -89,11 +89,11 @@ func (x *index) deletedBytes(w *indexWrite) (n int64) {
 	return n
 }
 
-// hasGarbage reports whether enough was deleted for dropGarbage to be worth calling.
-func (x *index) hasGarbage() bool { return x.garbage.bytes.Load() >= minIndexGarbage }
+// HasGarbage reports whether enough was deleted for DropGarbage to be worth calling.
+func (x *Index) HasGarbage() bool { return x.garbage.bytes.Load() >= minIndexGarbage }
 
-// dropGarbage compacts the whole index if that is due and the result fits into space. Closing stop cancels the wait, without an error.
-func (x *index) dropGarbage(space int64, stop <-chan struct{}) error {
+// DropGarbage compacts the whole index if that is due and the result fits into space. Closing stop cancels the wait, without an error.
+func (x *Index) DropGarbage(space int64, stop <-chan struct{}) error {
 	garbage := x.garbage.bytes.Load()
 	if garbage < minIndexGarbage {
 		return nil

@@ -1,4 +1,4 @@
-package log
+package index
 
 // How a change gets into the index: it is written as one or more sstables, which Pebble then ingests atomically.
 
@@ -22,22 +22,22 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// entriesPerYield is how many keys of the index background work reads or writes between two calls of Worker.Yield.
-const entriesPerYield = 256
+// EntriesPerYield is how many keys of the index background work reads or writes between two calls of Worker.Yield.
+const EntriesPerYield = 256
 
 // maxTableDeletions is the maximum number of range deletions in an ingested table. Pebble stores them in one block,
 // which every lookup in the table needs. If that block is too large for the cache, it is read again each time.
 const maxTableDeletions = 4096
 
-// indexWrite is one change of the index: ranges to delete and keys to set, both sorted. The deletions do not affect the
+// write is one change of the index: ranges to delete and keys to set, both sorted. The deletions do not affect the
 // keys that are set.
-type indexWrite struct {
+type write struct {
 	dels []keyRange
 	sets []keyValue
 	// entries are set too, and win over a key in sets. A WAL file may have a million, so each becomes a key only as it is written.
 	entries   []logEntries
 	summaries summaryUpdate
-	removals  map[tp]pendingRemoval
+	removals  map[tp]Removal
 	worker    *iosched.Worker // nil if the change is not scheduled
 	written   *atomic.Int64   // set with worker
 }
@@ -52,7 +52,7 @@ type keyRange struct{ start, end []byte }
 type keyValue struct{ key, value []byte } // a nil value deletes
 
 // ingest applies the change atomically. It is durable when ingest returns.
-func (x *index) ingest(w *indexWrite) error {
+func (x *Index) ingest(w *write) error {
 	w, deleted, garbage := x.withGarbage(*w)
 	tables := make([]string, max((len(w.dels)+maxTableDeletions-1)/maxTableDeletions, 1))
 	tables[0] = x.table
@@ -74,7 +74,7 @@ func (x *index) ingest(w *indexWrite) error {
 	return nil
 }
 
-func (x *index) discard(tables []string) (err error) {
+func (x *Index) discard(tables []string) (err error) {
 	for _, path := range tables {
 		if failed := x.fs.Remove(path); !errors.Is(failed, fs.ErrNotExist) {
 			err = errors.Join(err, failed)
@@ -84,7 +84,7 @@ func (x *index) discard(tables []string) (err error) {
 }
 
 // build writes the change. The tables must not overlap, so each has the keys from its first range deletion up to that of the next.
-func (x *index) build(w *indexWrite, tables []string) (err error) {
+func (x *Index) build(w *write, tables []string) (err error) {
 	var t *sstable.Writer
 	closeTable := func() (err error) {
 		if t != nil {
@@ -143,7 +143,7 @@ func (x *index) build(w *indexWrite, tables []string) (err error) {
 }
 
 // keys yields sets and entries together, in the order of their keys. The bytes are valid until the next ones are yielded.
-func (w *indexWrite) keys() iter.Seq2[[]byte, []byte] {
+func (w *write) keys() iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		sets := w.sets
 		var key, value []byte

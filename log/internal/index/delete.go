@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"bytes"
@@ -19,13 +19,13 @@ import (
 // value grows with the number of logs until it no longer fits into the cache, so the time would be quadratic. Instead, one iterator passes
 // over the ranges of each kind, and moves only if it is behind. That also shows which ranges have no key between them, and can be merged.
 
-// delExisting is del for a range that is often empty. It takes effect in resolveDeletions.
-func (b *indexBatch) delExisting(start, end []byte) {
+// delExisting is del for a range that is often empty. It takes effect in ResolveDeletions.
+func (b *Batch) delExisting(start, end []byte) {
 	b.candidates[start[0]] = append(b.candidates[start[0]], keyRange{start, end})
 }
 
-// resolveDeletions deletes the keys in the ranges of delExisting. The index must not change between this call and the ingestion.
-func (b *indexBatch) resolveDeletions() error {
+// ResolveDeletions deletes the keys in the ranges of delExisting. The index must not change between this call and the ingestion.
+func (b *Batch) ResolveDeletions() error {
 	for _, kind := range indexkey.LogKinds {
 		ranges := mergeKeyRanges(b.candidates[kind])
 		if len(ranges) == 0 {
@@ -36,7 +36,7 @@ func (b *indexBatch) resolveDeletions() error {
 			adjacent := false // no key has been passed since the last deletion
 			it.First()
 			for i, r := range ranges {
-				if i%entriesPerYield == 0 {
+				if i%EntriesPerYield == 0 {
 					b.worker.Yield()
 				}
 				if it.Valid() && bytes.Compare(it.Key(), r.start) < 0 {
@@ -60,7 +60,7 @@ func (b *indexBatch) resolveDeletions() error {
 			return it.Error()
 		})
 		if err != nil {
-			return indexReadError(err)
+			return readError(err)
 		}
 	}
 	return nil

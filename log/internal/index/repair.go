@@ -1,4 +1,4 @@
-package log
+package index
 
 // Repair of the index while the engine runs
 //
@@ -46,8 +46,8 @@ const (
 	maxBadPages = 64
 )
 
-// indexTables maintains the parity of the index's tables, and repairs them. It outlives an index that is dropped and opened again.
-type indexTables struct {
+// Tables maintains the parity of the index's tables, and repairs them. It outlives an index that is dropped and opened again.
+type Tables struct {
 	fs      env.FS
 	dir     string
 	written *atomic.Int64
@@ -62,11 +62,11 @@ type indexTables struct {
 	repaired int
 }
 
-// init prepares for the index of a data directory. written counts the bytes of parity. report receives repairs and retriable errors, and
+// Init prepares for the index of a data directory. written counts the bytes of parity. report receives repairs and retriable errors, and
 // onLost the corruption that needs a rebuild. Both may be called with the lock held.
-func (t *indexTables) init(fsys env.FS, dir string, written *atomic.Int64, report func(operation string, err error), onLost func(cause error)) {
+func (t *Tables) Init(fsys env.FS, dir string, written *atomic.Int64, report func(operation string, err error), onLost func(cause error)) {
 	t.fs = fsys
-	t.dir = filepath.Join(dir, indexDir)
+	t.dir = filepath.Join(dir, DirName)
 	t.written = written
 	t.report = report
 	t.onLost = onLost
@@ -75,31 +75,31 @@ func (t *indexTables) init(fsys env.FS, dir string, written *atomic.Int64, repor
 	t.replaced = map[string]bool{}
 }
 
-// reset forgets the tables of a dropped index, because the new ones have the same names. No index is open.
-func (t *indexTables) reset() {
+// Reset forgets the tables of a dropped index, because the new ones have the same names. No index is open.
+func (t *Tables) Reset() {
 	clear(t.lost)
 	clear(t.replaced)
 }
 
-// repairs returns the number of repairs so far.
-func (t *indexTables) repairs() int {
+// Repairs returns the number of repairs so far.
+func (t *Tables) Repairs() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.repaired
 }
 
-// changes receives a value when update has work.
-func (t *indexTables) changes() <-chan struct{} { return t.changed }
+// Changes receives a value when update has work.
+func (t *Tables) Changes() <-chan struct{} { return t.changed }
 
-func (t *indexTables) signal() {
+func (t *Tables) signal() {
 	select {
 	case t.changed <- struct{}{}:
 	default:
 	}
 }
 
-// update protects the current tables, and removes the parity of the others. Pebble may reuse the number of a table that is not current yet.
-func (t *indexTables) update(w *iosched.Worker, mayWrite func() bool) error {
+// Update protects the current tables, and removes the parity of the others. Pebble may reuse the number of a table that is not current yet.
+func (t *Tables) Update(w *iosched.Worker, mayWrite func() bool) error {
 	tables, err := t.db.Tables()
 	if err != nil {
 		return err
@@ -119,8 +119,8 @@ func (t *indexTables) update(w *iosched.Worker, mayWrite func() bool) error {
 	return err
 }
 
-// close protects the last tables, after the index was closed. It leaves any errors to the next run.
-func (t *indexTables) close() {
+// Close protects the last tables, after the index was closed. It leaves any errors to the next run.
+func (t *Tables) Close() {
 	names, err := t.fs.List(t.dir)
 	if err != nil {
 		return
@@ -134,7 +134,7 @@ func (t *indexTables) close() {
 
 // removeObsolete removes the parity files, also unfinished ones, that belong to none of the tables. It returns the paths of the tables
 // without one.
-func (t *indexTables) removeObsolete(tables []string) (missing []string, err error) {
+func (t *Tables) removeObsolete(tables []string) (missing []string, err error) {
 	names, err := t.fs.List(t.dir)
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (t *indexTables) removeObsolete(tables []string) (missing []string, err err
 }
 
 // protect writes the parity of a table, unless that is corrupt or gone. It returns the table's size. w may be nil.
-func (t *indexTables) protect(path string, w *iosched.Worker) (size int, err error) {
+func (t *Tables) protect(path string, w *iosched.Worker) (size int, err error) {
 	table, _, err := t.readTable(t.fs.Open, path, w)
 	if err != nil {
 		return 0, diskio.IgnoreMissing(err)
@@ -202,7 +202,7 @@ func readFromStart(f env.File, data []byte) error { return diskio.ReadFull(f, da
 //
 // The search for those pages bypasses the page cache. Cached pages would make an outage look like a few bad sectors, and a buffered read
 // can fail for the neighbors of a bad sector too.
-func (t *indexTables) readTable(open func(string) (env.File, error), path string, w *iosched.Worker) (table []byte, bad int, err error) {
+func (t *Tables) readTable(open func(string) (env.File, error), path string, w *iosched.Worker) (table []byte, bad int, err error) {
 	table, err = readWhole(open, path, w, readFromStart)
 	if !pebbledb.IsBadSector(err) {
 		return table, 0, err
@@ -239,7 +239,7 @@ func readPages(f env.File, data []byte, pages []int) (bad []int, _ error) {
 }
 
 // repair is pebbledb.Owner.Repair.
-func (t *indexTables) repair(path string, cause error) (retry bool) {
+func (t *Tables) repair(path string, cause error) (retry bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.lost[path] {
@@ -280,7 +280,7 @@ func (t *indexTables) repair(path string, cause error) (retry bool) {
 }
 
 // writePages writes the restored pages of a table. The lock is held.
-func (t *indexTables) writePages(path string, table []byte, pages []int) error {
+func (t *Tables) writePages(path string, table []byte, pages []int) error {
 	f, err := t.fs.OpenReadWrite(path)
 	switch {
 	case errors.Is(err, env.ErrHardLinked): // a copy of the directory must not change; a descriptor that Pebble has open stays corrupt
@@ -301,23 +301,23 @@ func (t *indexTables) writePages(path string, table []byte, pages []int) error {
 	return nil
 }
 
-func (t *indexTables) isLost(path string) bool {
+func (t *Tables) isLost(path string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.lost[path]
 }
 
 // giveUp reports a corrupt table that no read has met yet.
-func (t *indexTables) giveUp(path string, cause error) {
+func (t *Tables) giveUp(path string, cause error) {
 	t.mu.Lock()
 	t.lost[path] = true
 	t.mu.Unlock()
 	t.onLost(fmt.Errorf("%s: %w", filepath.Base(path), cause))
 }
 
-// verifySmall returns errIndexLost if the index is small, and has a table that its parity cannot restore. The rebuild is then short, and
+// VerifySmall returns ErrLost if the index is small, and has a table that its parity cannot restore. The rebuild is then short, and
 // spares the operator a second restart. Read errors are no evidence against a table. maxBytes defines small; 0 is the default.
-func (t *indexTables) verifySmall(maxBytes int64) error {
+func (t *Tables) VerifySmall(maxBytes int64) error {
 	tables, _ := t.db.Tables()
 	total := int64(0)
 	for _, name := range tables {
@@ -343,22 +343,22 @@ func (t *indexTables) verifySmall(maxBytes int64) error {
 		}
 		pages, _ := parity.Restore(table, encoded)
 		if len(pages) == 0 {
-			return fmt.Errorf("%w: %s: %w", errIndexLost, name, corrupt)
+			return fmt.Errorf("%w: %s: %w", ErrLost, name, corrupt)
 		}
 	}
 	return nil
 }
 
-// scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false. It returns the names of
+// Scrub checks each table on the disk. It calls pace with the bytes that it has read, and ends if that returns false. It returns the names of
 // the tables that it could neither check nor repair.
-func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (failed []string, more bool) {
+func (t *Tables) Scrub(w *iosched.Worker, pace func(bytes int64) bool) (failed []string, more bool) {
 	tables, err := t.db.Tables()
 	if err != nil {
 		return nil, false // the engine is closed or has failed
 	}
 	for _, name := range tables {
 		path := filepath.Join(t.dir, name)
-		size, err := t.scrubTable(path, w)
+		size, err := t.ScrubTable(path, w)
 		if diskio.IgnoreMissing(err) != nil {
 			t.report("check "+path, err)
 			failed = append(failed, name)
@@ -370,8 +370,8 @@ func (t *indexTables) scrub(w *iosched.Worker, pace func(bytes int64) bool) (fai
 	return failed, true
 }
 
-// scrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.
-func (t *indexTables) scrubTable(path string, w *iosched.Worker) (size int, err error) {
+// ScrubTable uses Pebble's checksums to decide whether a table or its parity is wrong.
+func (t *Tables) ScrubTable(path string, w *iosched.Worker) (size int, err error) {
 	table, _, err := t.readTable(t.fs.OpenDisk, path, w)
 	if err != nil {
 		return 0, err

@@ -1,6 +1,6 @@
-package log
+package index
 
-// What a startup reads: a few dozen bytes for each file and each log. It calls loadEngineState first, and loadBookkeeping last.
+// What a startup reads: a few dozen bytes for each file and each log. It calls LoadEngineState first, and LoadBookkeeping last.
 
 import (
 	"encoding/binary"
@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// loadEngineState returns how far the index covers the WAL. found is false for an empty index.
-func (x *index) loadEngineState() (state stored.EngineState, found bool, err error) {
+// LoadEngineState returns how far the index covers the WAL. found is false for an empty index.
+func (x *Index) LoadEngineState() (state stored.EngineState, found bool, err error) {
 	v, err := x.get([]byte{indexkey.Engine})
 	if err != nil || v == nil {
 		return state, false, err
@@ -24,8 +24,8 @@ func (x *index) loadEngineState() (state stored.EngineState, found bool, err err
 	return state, true, err
 }
 
-// loadFiles calls each with the record of every file. It returns the files of which only statistics are left.
-func (x *index) loadFiles(each func(*catalog.File)) (orphans []uint32, _ error) {
+// LoadFiles calls each with the record of every file. It returns the files of which only statistics are left.
+func (x *Index) LoadFiles(each func(*catalog.File)) (orphans []uint32, _ error) {
 	stats := map[uint32]catalog.Stats{}
 	err := x.scan([]byte{indexkey.Stats}, []byte{indexkey.Stats + 1}, func(k, v []byte) (bool, error) {
 		var s catalog.Stats
@@ -52,7 +52,7 @@ func (x *index) loadFiles(each func(*catalog.File)) (orphans []uint32, _ error) 
 }
 
 // scanLogs calls each with the keys of a kind that has one for each log.
-func (x *index) scanLogs(kind byte, each func(id tp, v []byte) error) error {
+func (x *Index) scanLogs(kind byte, each func(id tp, v []byte) error) error {
 	return x.scan([]byte{kind}, []byte{kind + 1}, func(k, v []byte) (bool, error) {
 		id, err := indexkey.DecodeLog(k)
 		if err != nil {
@@ -62,15 +62,15 @@ func (x *index) scanLogs(kind byte, each func(id tp, v []byte) error) error {
 	})
 }
 
-// loadLogs calls each for every log that exists, and notes the pending removals of the deleted ones.
-func (x *index) loadLogs(each func(tp, *stored.Meta)) error {
+// LoadLogs calls each for every log that exists, and notes the pending removals of the deleted ones.
+func (x *Index) LoadLogs(each func(tp, *stored.Meta)) error {
 	return x.scanLogs(indexkey.Meta, func(id tp, v []byte) error {
 		var m stored.Meta
 		err := m.Decode(v)
 		switch {
 		case err != nil:
 		case m.IsDeleted():
-			x.removals.apply(map[tp]pendingRemoval{id: removalLog})
+			x.removals.apply(map[tp]Removal{id: RemovalLog})
 		default:
 			each(id, &m)
 		}
@@ -78,8 +78,8 @@ func (x *index) loadLogs(each func(tp, *stored.Meta)) error {
 	})
 }
 
-// loadDeletedPrefixes calls each with the arguments of every setDeletedPrefix.
-func (x *index) loadDeletedPrefixes(each func(id tp, start offset, prefix *stored.Segment)) error {
+// LoadDeletedPrefixes calls each with the arguments of every setDeletedPrefix.
+func (x *Index) LoadDeletedPrefixes(each func(id tp, start offset, prefix *stored.Segment)) error {
 	return x.scanLogs(indexkey.Segment, func(id tp, v []byte) error {
 		if len(v) != 8+stored.SegmentLen {
 			return indexkey.ErrMalformed
@@ -89,8 +89,8 @@ func (x *index) loadDeletedPrefixes(each func(id tp, start offset, prefix *store
 	})
 }
 
-// loadTiered calls each with every tiered range.
-func (x *index) loadTiered(each func(tp, *tieredRange)) error {
+// LoadTiered calls each with every tiered range.
+func (x *Index) LoadTiered(each func(tp, *Tiered)) error {
 	return x.scanLogs(indexkey.Tiered, func(id tp, v []byte) error {
 		t, err := decodeTiered(v)
 		if err == nil {
@@ -100,10 +100,10 @@ func (x *index) loadTiered(each func(tp, *tieredRange)) error {
 	})
 }
 
-// loadRetention calls each with every stored retention, and the incarnation of the log for which it was stored.
-func (x *index) loadRetention(each func(id tp, incarnation uint64, limits storedRetention)) error {
+// LoadRetention calls each with every stored retention, and the incarnation of the log for which it was stored.
+func (x *Index) LoadRetention(each func(id tp, incarnation uint64, limits stored.Retention)) error {
 	return x.scanLogs(indexkey.Retention, func(id tp, v []byte) error {
-		limits, incarnation, err := decodeRetention(v)
+		limits, incarnation, err := stored.DecodeRetention(v)
 		if err == nil {
 			each(id, incarnation, limits)
 		}
@@ -111,7 +111,7 @@ func (x *index) loadRetention(each func(id tp, incarnation uint64, limits stored
 	})
 }
 
-// loadBookkeeping loads what the index keeps in memory for itself: the count of deleted bytes, the pending removals and the summaries.
-func (x *index) loadBookkeeping(files map[uint32]*catalog.File) error {
+// LoadBookkeeping loads what the index keeps in memory for itself: the count of deleted bytes, the pending removals and the summaries.
+func (x *Index) LoadBookkeeping(files map[uint32]*catalog.File) error {
 	return errors.Join(x.loadGarbage(), x.loadRemovals(), x.loadSummaries(files))
 }

@@ -1,4 +1,4 @@
-package log
+package index
 
 import (
 	"bytes"
@@ -12,14 +12,14 @@ import (
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// indexBatch collects the changes that the index ingests together. It turns typed operations into keys, and keeps the live bytes of the
-// files, the summaries and the pending removals consistent with the runs. The index must not change between newBatch and apply.
-type indexBatch struct {
-	infos    map[uint32]*catalog.File // the records of the files that change; see info and setFiles
-	unlinked []uint32                 // the files that setFiles removes from the index
-	runsRead int                      // see isFull
+// Batch collects the changes that the index ingests together. It turns typed operations into keys, and keeps the live bytes of the
+// files, the summaries and the pending removals consistent with the runs. The index must not change between NewBatch and apply.
+type Batch struct {
+	Infos    map[uint32]*catalog.File // the records of the files that change; see info and SetFiles
+	Unlinked []uint32                 // the files that SetFiles removes from the index
+	RunsRead int                      // see isFull
 
-	x          *index
+	x          *Index
 	worker     *iosched.Worker
 	lookupFile func(id uint32) *catalog.File
 
@@ -29,99 +29,99 @@ type indexBatch struct {
 	// candidates has the ranges of delExisting, by the key's first byte.
 	candidates   map[byte][]keyRange
 	entries      []logEntries // in the order of their logs
-	removals     map[tp]pendingRemoval
+	removals     map[tp]Removal
 	summaryEdits map[tp]*summaryEdit
 	summaries    summaryUpdate
 }
 
-// newBatch returns an empty batch, whose reads yield to worker. lookupFile returns the current record of a file, or nil.
-func (x *index) newBatch(worker *iosched.Worker, lookupFile func(id uint32) *catalog.File) *indexBatch {
-	return &indexBatch{
-		x: x, worker: worker, lookupFile: lookupFile, sets: map[byte][]keyValue{}, infos: map[uint32]*catalog.File{},
-		candidates: map[byte][]keyRange{}, removals: map[tp]pendingRemoval{}, summaryEdits: map[tp]*summaryEdit{},
-		summaries: summaryUpdate{logs: map[tp]summary{}, firstSegments: map[tp]firstSegment{}},
+// NewBatch returns an empty batch, whose reads yield to worker. lookupFile returns the current record of a file, or nil.
+func (x *Index) NewBatch(worker *iosched.Worker, lookupFile func(id uint32) *catalog.File) *Batch {
+	return &Batch{
+		x: x, worker: worker, lookupFile: lookupFile, sets: map[byte][]keyValue{}, Infos: map[uint32]*catalog.File{},
+		candidates: map[byte][]keyRange{}, removals: map[tp]Removal{}, summaryEdits: map[tp]*summaryEdit{},
+		summaries: summaryUpdate{logs: map[tp]summary{}, firstSegments: map[tp]FirstSegment{}},
 	}
 }
 
-// apply ingests the batch atomically, at full speed. It is durable when apply returns.
-func (b *indexBatch) apply() error { return b.x.ingest(b.write()) }
+// Apply ingests the batch atomically, at full speed. It is durable when apply returns.
+func (b *Batch) Apply() error { return b.x.ingest(b.write()) }
 
-// applyScheduled ingests the batch as background work of its worker, and adds the size of its tables to written.
-func (b *indexBatch) applyScheduled(written *atomic.Int64) error {
+// ApplyScheduled ingests the batch as background work of its worker, and adds the size of its tables to written.
+func (b *Batch) ApplyScheduled(written *atomic.Int64) error {
 	w := b.write()
 	w.worker = b.worker
 	w.written = written
 	return b.x.ingest(w)
 }
 
-// hasKeys reports whether the batch sets or deletes a single key.
-func (b *indexBatch) hasKeys() bool { return len(b.sets) > 0 }
+// HasKeys reports whether the batch sets or deletes a single key.
+func (b *Batch) HasKeys() bool { return len(b.sets) > 0 }
 
-// info returns a file's record for modification, nil if there is none. It is a copy: the catalog must not change before the index has.
-func (b *indexBatch) info(id uint32) *catalog.File {
-	if info := b.infos[id]; info != nil {
+// Info returns a file's record for modification, nil if there is none. It is a copy: the catalog must not change before the index has.
+func (b *Batch) Info(id uint32) *catalog.File {
+	if info := b.Infos[id]; info != nil {
 		return info
 	}
 	if old := b.lookupFile(id); old != nil {
 		own := *old
-		b.infos[id] = &own
+		b.Infos[id] = &own
 	}
-	return b.infos[id]
+	return b.Infos[id]
 }
 
-// countRun adds a run to its file and to the summary of its log (sign +1), or subtracts it (-1). Every change of a run must call it.
-func (b *indexBatch) countRun(id tp, r *stored.Run, sign int) {
+// CountRun adds a run to its file and to the summary of its log (sign +1), or subtracts it (-1). Every change of a run must call it.
+func (b *Batch) CountRun(id tp, r *stored.Run, sign int) {
 	b.countInSummary(id, r, sign)
-	if info := b.info(r.File); info != nil {
+	if info := b.Info(r.File); info != nil {
 		info.Live += int64(sign) * r.Bytes
 		info.Runs += sign
 		b.summaries.checksum += liveChecksum(r.File, int64(sign)*r.Bytes)
 	}
 }
 
-func (b *indexBatch) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
+func (b *Batch) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
 
-func (b *indexBatch) del(start, end []byte) {
+func (b *Batch) del(start, end []byte) {
 	if string(start) < string(end) {
 		b.dels = append(b.dels, keyRange{start, end})
 	}
 }
 
-// setFiles writes the info of each file that changed, and removes the files that were unlinked.
-func (b *indexBatch) setFiles() {
-	for id, info := range b.infos {
+// SetFiles writes the info of each file that changed, and removes the files that were unlinked.
+func (b *Batch) SetFiles() {
+	for id, info := range b.Infos {
 		b.set(indexkey.OfFile(indexkey.File, id), info.Encode(nil))
 		b.set(indexkey.OfFile(indexkey.Stats, id), info.Stats.Encode())
 	}
-	for _, id := range b.unlinked {
+	for _, id := range b.Unlinked {
 		for _, kind := range []byte{indexkey.File, indexkey.Stats, indexkey.Contents, indexkey.Frames} {
 			b.set(indexkey.OfFile(kind, id), nil)
 		}
 	}
 }
 
-func (b *indexBatch) setEntry(id tp, e *stored.Entry) {
+func (b *Batch) SetEntry(id tp, e *stored.Entry) {
 	key := b.arena.keep(indexkey.OfOffset(b.arena.reserve(indexkey.LogLen+8), indexkey.Entry, id, e.Last))
 	b.set(key, b.arena.keep(e.Encode(b.arena.reserve(stored.MaxEntryLen))))
 }
 
-func (b *indexBatch) addRun(id tp, r *stored.Run) {
+func (b *Batch) AddRun(id tp, r *stored.Run) {
 	if r.Bytes == 0 {
 		return
 	}
 	b.set(indexkey.OfOffset(nil, indexkey.Run, id, r.Last), r.Encode(nil))
-	b.countRun(id, r, +1)
+	b.CountRun(id, r, +1)
 }
 
 // write sorts the keys and merges overlapping ranges, as an sstable requires. If a key was set twice, the later value
 // wins.
-func (b *indexBatch) write() *indexWrite {
+func (b *Batch) write() *write {
 	b.setSummaries()
 	n := 0
 	for _, sets := range b.sets {
 		n += len(sets)
 	}
-	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, summaries: b.summaries, removals: b.removals}
+	w := &write{sets: make([]keyValue, 0, n), entries: b.entries, summaries: b.summaries, removals: b.removals}
 	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
 	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
 		sets := b.sets[kind]
