@@ -1,153 +1,146 @@
 package catalog
 
 import (
-	"slices"
+	"fmt"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/datadriven"
 
 	"github.com/streambus/streambus/log/internal/format"
 )
 
-var settled = Stats{Sort: SortState{Settled: true}}
-
-func TestPicker(t *testing.T) {
-	t.Parallel()
-	c := New(Limits{RunBytes: 64, DeadBytes: 10})
-	for id, live := range []int64{1000, 1000, 1000, 1000, 800, 400, 100} {
-		c.Put(&File{ID: uint32(id), Kind: format.FileSorted, Total: 1000, Live: live, Runs: 1, Stats: settled})
-	}
-	c.Put(&File{ID: 7, Kind: format.FileSorted, Total: 1000, Live: 999, Runs: 1, Stats: Stats{DeletedAt: 50, Sort: settled.Sort}})
-	c.Put(&File{ID: 8, End: 500, Live: 500, Runs: 5, Stats: Stats{SealedAt: 1}})
-	c.Put(&File{ID: 9, End: 500, Live: 500, Runs: 5, Stats: Stats{SealedAt: 1}})
-	p := Picker{Catalog: &c, PurgeBefore: time.Unix(50, 0), ReclaimBytes: 1000, SortInputs: SortInputs{SortBytes: 2000, AmpleBytes: 2000}, ReclaimSpace: 5000, SortSpace: 5000}
-	expect := func(what string, kind JobKind, want ...uint32) {
-		t.Helper()
-		s := p.pick()
-		var got []uint32
-		for _, f := range s.Files {
-			got = append(got, f.ID)
-		}
-		if s.Kind != kind || !slices.Equal(got, want) {
-			t.Errorf("%s: job %d with files %v, want %d with %v", what, s.Kind, got, kind, want)
-		}
-	}
-	expect("emptiest first, up to the step size", JobReclaim, 6, 5)
-	p.StepCount = 2
-	expect("purging is not starved", JobPurge, 7)
-	p.StepCount = 4
-	expect("sorting is not starved", JobSort, 8, 9)
-	p.LowSpace = true
-	p.SortSpace = 0
-	p.ReclaimSpace = 200
-	expect("a step fits the free space", JobReclaim, 6)
-	p.ReclaimSpace = 900
-	c.MarkUnlinked(5)
-	c.Remove(6)
-	expect("a mostly live file when space is low", JobReclaim, 4)
-	c.Postpone(4, time.Unix(100, 0))
-	expect("postponed", JobNone)
-	c.Resume(time.Unix(101, 0))
-	expect("resumed", JobReclaim, 4)
-	p.LowSpace = false
-	expect("little dead space overall", JobNone)
-	var small []uint32
-	for id := range uint32(maxStepFiles) {
-		c.Put(&File{ID: 10 + id, Kind: format.FileSorted, Total: 5, Live: 5, Runs: 1, Stats: settled})
-		small = append(small, 10+id)
-	}
-	p.SortSpace = 500
-	expect("small files", JobCombine, small...)
+// TestPickerScripts runs the scripts in testdata. -rewrite updates their expected output. Times are in seconds since 1970.
+//
+//	reset [erasure]     starts with an empty catalog, in which a long run has 64 bytes, and 10 dead bytes are worth freeing
+//	sorted live=(a,b)   adds settled sorted files of 1000 bytes [size=N] [count=N] [deleted-at=T] [expired]
+//	wal live=(a,b)      adds WAL files with five short runs and no dead bytes [recent]
+//	unlink file=N       marks a file as gone from the disk
+//	remove file=N       removes a file from the catalog
+//	postpone file=N until=T
+//	resume until=T
+//	pick [INPUT=V...]   changes inputs of the picker (see setInputs), which then stay, and prints the next step
+//	pick-all [...]      picks steps beside each other until none is left
+//	backlog             prints the bytes that wait for sorting
+func TestPickerScripts(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		var s script
+		datadriven.RunTest(t, path, s.run)
+	})
 }
 
-func TestOldFilesAreNotSortedWhileSpaceIsLow(t *testing.T) {
-	t.Parallel()
-	c := New(Limits{RunBytes: 64, DeadBytes: 10})
-	for id := range uint32(4) {
-		c.Put(&File{ID: id, End: 500, Live: 500, Runs: 5})
-	}
-	p := Picker{Catalog: &c, LowSpace: true, SortInputs: SortInputs{SortBytes: 2000, AmpleBytes: 2000}, SortSpace: 5000}
-	if s := p.pick(); s.Kind != JobNone || p.sortBacklog() != 2000 {
-		t.Errorf("with low space: job %d, and a backlog of %d bytes", s.Kind, p.sortBacklog())
-	}
-	p.LowSpace = false
-	if s := p.pick(); s.Kind != JobMerge {
-		t.Errorf("with enough space: job %d", s.Kind)
-	}
+type script struct {
+	catalog Catalog
+	inputs  Picker
+	nextID  uint32
 }
 
-func TestFilesAreJoinedInsteadOfErasedWithoutInodes(t *testing.T) {
-	t.Parallel()
-	c := New(Limits{RunBytes: 64, DeadBytes: 10})
-	c.SetErasure(true)
-	for id := range uint32(3) {
-		c.Put(&File{ID: id, Kind: format.FileSorted, Total: 1000, Live: 500, Runs: 1, Stats: settled})
+func (s *script) run(t *testing.T, d *datadriven.TestData) string {
+	switch d.Cmd {
+	case "reset":
+		*s = script{catalog: New(Limits{RunBytes: 64, DeadBytes: 10})}
+		s.inputs.Catalog = &s.catalog
+		s.catalog.SetErasure(d.HasArg("erasure"))
+	case "sorted", "wal":
+		return s.addFiles(t, d)
+	case "unlink":
+		s.catalog.MarkUnlinked(uint32(number(t, d, "file", 0)))
+	case "remove":
+		s.catalog.Remove(uint32(number(t, d, "file", 0)))
+	case "postpone":
+		s.catalog.Postpone(uint32(number(t, d, "file", 0)), time.Unix(number(t, d, "until", 0), 0))
+	case "resume":
+		s.catalog.Resume(time.Unix(number(t, d, "until", 0), 0))
+	case "pick":
+		s.setInputs(t, d)
+		p := s.inputs
+		return describe(p.PickBeside(nil))
+	case "pick-all":
+		s.setInputs(t, d)
+		return s.pickAll()
+	case "backlog":
+		_, bytes := s.inputs.Backlogs()
+		return fmt.Sprintf("%d bytes to sort", bytes)
+	default:
+		d.Fatalf(t, "unknown command %q", d.Cmd)
 	}
-	for _, want := range []struct {
-		noInodes bool
-		space    int64
-		kind     JobKind
-	}{{false, 5000, JobErase}, {true, 5000, JobReclaim}, {true, 0, JobErase}} {
-		p := Picker{Catalog: &c, LowSpace: true, Full: true, NoInodes: want.noInodes, ReclaimBytes: 5000, ReclaimSpace: want.space}
-		if s := p.pick(); s.Kind != want.kind || len(s.Files) != 3 {
-			t.Errorf("%+v: job %d with %d files", want, s.Kind, len(s.Files))
-		}
-	}
+	return ""
 }
 
-func TestPickerBesideRunningSteps(t *testing.T) {
-	t.Parallel()
-	c := New(Limits{RunBytes: 64, DeadBytes: 10})
-	for id, live := range []int64{1000, 600, 700, 700, 800, 900} { // two reclaimed files meet maxDeadPercent
-		c.Put(&File{ID: uint32(id), Kind: format.FileSorted, Total: 1000, Live: live, Runs: 1, Stats: settled})
-	}
-	for _, want := range []struct {
-		space int64
-		files []uint32
-	}{{5000, []uint32{1, 2}}, {1250, []uint32{1}}} {
-		var running []*Step
-		var files []uint32
-		for {
-			p := Picker{Catalog: &c, ReclaimBytes: 1, ReclaimSpace: want.space}
-			s := p.PickBeside(running)
-			if s.Kind == JobNone {
-				break
+// number returns the value of an argument, or otherwise if there is none.
+func number(t *testing.T, d *datadriven.TestData, name string, otherwise int64) int64 {
+	d.MaybeScanArgs(t, name, &otherwise)
+	return otherwise
+}
+
+func (s *script) addFiles(t *testing.T, d *datadriven.TestData) string {
+	var sizes []int
+	d.ScanArgs(t, "live", &sizes)
+	first := s.nextID
+	for range number(t, d, "count", 1) {
+		for _, live := range sizes {
+			f := &File{ID: s.nextID, End: int64(live), Live: int64(live), Runs: 5}
+			if d.Cmd == "sorted" {
+				f = &File{ID: s.nextID, Kind: format.FileSorted, Total: number(t, d, "size", 1000), Live: int64(live), Runs: 1}
+				f.Sort.Settled = true
 			}
-			running = append(running, &s)
-			files = append(files, s.Files[0].ID)
+			f.DeletedAt = uint32(number(t, d, "deleted-at", 0))
+			if d.HasArg("expired") {
+				f.ExpiredTopics = 1
+			}
+			if d.HasArg("recent") {
+				f.SealedAt = 1
+			}
+			s.catalog.Put(f)
+			s.nextID++
 		}
-		if !slices.Equal(files, want.files) {
-			t.Errorf("with %d bytes of space: steps for files %v, want %v", want.space, files, want.files)
+	}
+	return fmt.Sprintf("files %d to %d", first, s.nextID-1)
+}
+
+func (s *script) setInputs(t *testing.T, d *datadriven.TestData) {
+	p := &s.inputs
+	inputs := map[string]any{
+		"step-count": &p.StepCount, "low-space": &p.LowSpace, "full": &p.Full, "no-inodes": &p.NoInodes,
+		"reclaim-bytes": &p.ReclaimBytes, "reclaim-space": &p.ReclaimSpace,
+		"sort-bytes": &p.SortBytes, "ample-bytes": &p.AmpleBytes, "sort-space": &p.SortSpace,
+	}
+	for _, arg := range d.CmdArgs {
+		switch {
+		case arg.Key == "purge-before":
+			p.PurgeBefore = time.Unix(number(t, d, arg.Key, 0), 0)
+		case inputs[arg.Key] != nil:
+			d.ScanArgs(t, arg.Key, inputs[arg.Key])
+		default:
+			d.Fatalf(t, "unknown input %q", arg.Key)
 		}
 	}
 }
 
-func TestPickerLimitsExpiredBytes(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct {
-		name    string
-		live    []int64 // of files of 1000 bytes; the rest has expired
-		erasure bool
-		want    []uint32
-	}{
-		{"erasure below its limit", []int64{1000, 1000, 900}, true, nil},
-		{"erasure above it: the newest, until it is met", []int64{1000, 1000, 900, 900, 900}, true, []uint32{4}},
-		{"erasure: the emptiest first", []int64{1000, 200, 450}, true, []uint32{1, 2}},
-		{"copying below its limit", []int64{1000, 1000, 100, 400}, false, nil},
-		{"copying above it: the emptiest, until it is met", []int64{1000, 200, 450, 450}, false, []uint32{1}},
-	} {
-		c := New(Limits{RunBytes: 64, DeadBytes: 10})
-		for id, live := range test.live {
-			c.Put(&File{ID: uint32(id), Kind: format.FileSorted, Total: 1000, Live: live, Runs: 1, Stats: Stats{DeletedAt: 50, ExpiredTopics: 1}})
+func (s *script) pickAll() string {
+	var running []*Step
+	var lines []string
+	for {
+		p := s.inputs
+		step := p.PickBeside(running)
+		if step.Kind == JobNone {
+			return strings.Join(lines, "\n")
 		}
-		c.SetErasure(test.erasure)
-		p := Picker{Catalog: &c, ReclaimBytes: 5000, ReclaimSpace: 5000}
-		var got []uint32
-		s := p.pick()
-		for _, f := range s.Files {
-			got = append(got, f.ID)
-		}
-		if !slices.Equal(got, test.want) || (len(got) > 0 && (s.Kind == JobErase) != test.erasure) {
-			t.Errorf("%s: job %d with files %v, want %v", test.name, s.Kind, got, test.want)
-		}
+		running = append(running, &step)
+		lines = append(lines, describe(step))
 	}
+}
+
+var jobNames = map[JobKind]string{
+	JobNone: "nothing", JobReclaim: "reclaim", JobPurge: "purge", JobSort: "sort", JobMerge: "merge", JobCombine: "combine", JobErase: "erase",
+}
+
+func describe(s Step) string {
+	words := []string{jobNames[s.Kind]}
+	for _, f := range s.Files {
+		words = append(words, strconv.Itoa(int(f.ID)))
+	}
+	return strings.Join(words, " ")
 }
