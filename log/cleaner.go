@@ -103,7 +103,11 @@ func (c *cleaner) work() {
 // Clean compacts by key all logs that are due. The engine also does this in the background, at every CleanInterval.
 func (e *Engine) Clean() error {
 	defer e.background.hurry()()
-	c := &e.rewrite.cleaner
+	return e.rewrite.cleaner.cleanAll()
+}
+
+// cleanAll compacts the logs that are due, while no worker runs.
+func (c *cleaner) cleanAll() error {
 	c.iterations.Lock()
 	defer c.iterations.Unlock()
 	for {
@@ -161,8 +165,8 @@ func (c *cleaner) cleanOnce(background bool) (more bool, err error) {
 // their plans. Logs that cannot be planned are skipped, which is an error only if no other is left.
 func (c *cleaner) claim(j *job, due []dirtyPart) (plans []dirtyPart, skipped error) {
 	e := c.e
-	e.rewrite.lockPlanning()
-	defer e.rewrite.planning.Unlock()
+	resume := e.rewrite.pauseRounds()
+	defer resume()
 	claimed := c.claims()
 	var bytes, memory int64
 	runs := 0

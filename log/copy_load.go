@@ -134,9 +134,7 @@ func (j *job) isScattered(locations []frameLocation, gapLimit position) bool {
 		bytes += r.bytes
 	}
 	reads = max(reads, reads*j.loader.planned[id]/bytes)
-	j.e.seal.mu.Lock()
-	defer j.e.seal.mu.Unlock()
-	info := j.e.seal.catalog.Infos[id]
+	info := j.e.seal.fileInfo(id)
 	if j.kind == catalog.JobClean { // each compacted log in the file may read it again
 		return info != nil && info.End/reads <= maxReadGap
 	}

@@ -151,17 +151,19 @@ func (c *rewriter) erase(s *catalog.Step, background bool) (catalog.Step, error)
 // newErasure returns nil if the file has no live records any more.
 func (c *rewriter) newErasure(j *job, id uint32) *erasure {
 	x := &erasure{job: j, began: c.e.env.Clock.Now(), logs: map[tp]bool{}, partlyLive: map[tp]bool{}}
-	s := &c.e.seal
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f := s.catalog.Infos[id]
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		x.info = files.Infos[id]
+		if x.info != nil {
+			x.start = files.DeadlineStart(x.info)
+		}
+	})
+	f := x.info
 	if f == nil || f.Live == 0 {
 		return nil
 	}
-	x.info, x.start = f, s.catalog.DeadlineStart(f)
 	isDue := func(start uint32) bool { return start != 0 && int64(start) <= catalog.Seconds(c.purgeBefore()) }
 	x.due = isDue(x.start)
-	x.final = isDue(s.catalog.Limits.DeadlineStart(f))
+	x.final = isDue(c.e.opts.fileLimits().DeadlineStart(f))
 	// After a deletion, or when space is low, the space is freed first, which is much faster. But a file's records expire at many
 	// times, and clearing all its remnants again at each deadline would cost more than clearing the new ones at once.
 	x.clearsRemnants = x.due || f.HasLargeWrites() && f.OnlyExpired() && !c.e.disk.low.Load()
@@ -172,18 +174,18 @@ func (c *rewriter) newErasure(j *job, id uint32) *erasure {
 func (c *rewriter) partlyLiveStep(done []*erasure) catalog.Step {
 	rest := catalog.Step{Kind: catalog.JobPurge, Only: map[uint32]map[tp]bool{}}
 	p := c.picker()
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	for _, x := range done {
-		switch f := p.Catalog.Infos[x.info.ID]; {
-		case f == nil || !x.final || len(x.partlyLive) == 0:
-		case f.Live > p.ReclaimSpace:
-			p.Catalog.Postpone(f.ID, c.e.env.Clock.Now().Add(c.retryDelay()))
-		case rest.Bytes+f.Live <= p.ReclaimSpace: // a later step takes the others
-			rest.Add(f)
-			rest.Only[f.ID] = x.partlyLive
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		for _, x := range done {
+			switch f := files.Infos[x.info.ID]; {
+			case f == nil || !x.final || len(x.partlyLive) == 0:
+			case f.Live > p.ReclaimSpace:
+				files.Postpone(f.ID, c.e.env.Clock.Now().Add(c.retryDelay()))
+			case rest.Bytes+f.Live <= p.ReclaimSpace: // a later step takes the others
+				rest.Add(f)
+				rest.Only[f.ID] = x.partlyLive
+			}
 		}
-	}
+	})
 	return rest
 }
 
@@ -201,14 +203,13 @@ func (c *rewriter) erasureFailed(x *erasure, err error) {
 	urgent := x.start != 0 && int64(x.start) <= catalog.Seconds(c.hurryBefore()) || c.e.disk.low.Load() && !busy
 	// A copy needs more space than a list. And the copy of a file with another link would neither free space nor remove a record.
 	copyHelps := !env.IsNoSpace(err) && !errors.Is(err, env.ErrHardLinked)
-	s := &c.e.seal
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if mustCopy || urgent && copyHelps || diskio.IsDataLoss(err) {
-		s.catalog.CopyOnly(x.info.ID)
-	} else {
-		s.catalog.Postpone(x.info.ID, c.e.env.Clock.Now().Add(delay))
-	}
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		if mustCopy || urgent && copyHelps || diskio.IsDataLoss(err) {
+			files.CopyOnly(x.info.ID)
+		} else {
+			files.Postpone(x.info.ID, c.e.env.Clock.Now().Add(delay))
+		}
+	})
 }
 
 func (x *erasure) run() (err error) {
@@ -370,11 +371,9 @@ func (x *erasure) store(b *indexChange) {
 		return
 	}
 	var later uint32 // the earliest time of a removal that this erasure has not seen, or 0 if there was none
-	b.s.mu.Lock()
-	if b.s.catalog.Infos[info.ID] != x.info {
+	if b.s.fileInfo(info.ID) != x.info {
 		later = uint32(catalog.Seconds(x.began))
 	}
-	b.s.mu.Unlock()
 	if info.UnerasedAt != 0 && (x.clearsRemnants || !info.HasLargeWrites()) {
 		info.UnerasedAt = later
 	}

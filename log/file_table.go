@@ -291,8 +291,10 @@ func (t *fileTable) closeExcess() {
 }
 
 // CloseIdleFiles closes the data files that an engine keeps open only for later reads.
-func CloseIdleFiles(e *Engine) {
-	t := e.files
+func CloseIdleFiles(e *Engine) { e.files.closeAllUnused() }
+
+// closeAllUnused closes every file without a reference, whatever the limit.
+func (t *fileTable) closeAllUnused() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for next := t.open.Front(); next != nil; {
@@ -402,4 +404,12 @@ func listFiles(f env.FS, dir string, kind format.FileKind) ([]uint32, error) {
 	}
 	slices.SortFunc(ids, cmp.Compare[uint32])
 	return ids, nil
+}
+
+// setCreated registers the handle of a WAL file that the writer has just created.
+func (t *fileTable) setCreated(f *file, h env.File) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f.createdByProcess = true
+	t.setOpen(f, h, 2) // the writer's reference, until the file is sealed, and the syncer's, until it is durable
 }

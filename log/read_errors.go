@@ -249,9 +249,7 @@ func (c *readChecker) extentsIn(id uint32) (extents []stored.Extent, err error) 
 			extents = append(extents, x)
 		}
 	}
-	c.e.seal.mu.Lock()
-	info := c.e.seal.catalog.Infos[id]
-	c.e.seal.mu.Unlock()
+	info := c.e.seal.fileInfo(id)
 	if info == nil {
 		return extents, nil
 	}

@@ -96,12 +96,17 @@ func (u *unlinker) findTails() error {
 	return nil
 }
 
+// keptTails returns a copy of the tails that are not trimmed yet, and whether space is too low to keep them.
+func (t *fileTable) keptTails() (tails map[uint32]tail, noSpace bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.spares.tails), t.spares.noSpace
+}
+
 // trimTails trims the files that are going to stay, and those whose tails are not newer than staleBefore. No file may be retired meanwhile.
 func (u *unlinker) trimTails(staleBefore time.Time) (err error) {
 	t := u.e.files
-	t.mu.Lock()
-	tails, noSpace := maps.Clone(t.spares.tails), t.spares.noSpace
-	t.mu.Unlock()
+	tails, noSpace := t.keptTails()
 	for _, id := range slices.Sorted(maps.Keys(tails)) {
 		if !noSpace && tails[id].since.After(staleBefore) && !u.e.seal.stays(id) {
 			continue

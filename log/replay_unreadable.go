@@ -66,10 +66,14 @@ func (u *unreadableBlocks) add(b fileBlock) {
 
 // countUnreadableAsDurable raises D above the blocks of the WAL that were given up so far.
 func (r *replay) countUnreadableAsDurable() {
-	u := &r.e.unreadable
+	r.durable = max(r.durable, r.e.unreadable.endInWAL())
+}
+
+// endInWAL returns the position after the last block of the WAL that was given up.
+func (u *unreadableBlocks) endInWAL() position {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	r.durable = max(r.durable, u.walEnd)
+	return u.walEnd
 }
 
 // openForRecovery opens a data file or an erasure list for reading. Any goroutine may call it.

@@ -20,7 +20,7 @@ import (
 //   - Sorting makes the records of each log contiguous, so that a consumer needs few disk reads (sort.go).
 //   - Compaction by key (clean.go) copies a log through a filter that removes records.
 //
-// The rewriter performs the first two in bounded steps: pick files (picker.go), find their runs (rewrite_plan.go),
+// The rewriter performs the first two in bounded steps: pick files (internal/catalog), find their runs (rewrite_plan.go),
 // read them (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), and unlink the sources
 // (unlink.go). Compaction by key has its own workers (cleaner.go), because a pass over a large log takes long.
 //
@@ -74,7 +74,6 @@ type rewriter struct {
 	checks        checkInterval // used by the goroutine of run
 
 	compacting fifolock.Mutex // held while the index is compacted
-	installing fifolock.Mutex // held while sorted files are checked and installed
 
 	planningWaiters atomic.Int32
 	planning        fifolock.Mutex // held during a round, and while a cleaner claims logs; guards the next two fields
@@ -155,12 +154,12 @@ func (c *rewriter) drain() error {
 	}
 }
 
-// picker returns a picker for the current state. It may be used while sealer.mu is held.
+// picker returns a picker for the current state. The caller sets its Catalog, inside sealer.withCatalog.
 func (c *rewriter) picker() catalog.Picker {
 	e := c.e
 	disk := e.Disk()
 	return catalog.Picker{
-		Catalog: &e.seal.catalog, LowSpace: disk.Low, Full: disk.Full, NoInodes: e.disk.noInodes.Load(), PurgeBefore: c.purgeBefore(),
+		LowSpace: disk.Low, Full: disk.Full, NoInodes: e.disk.noInodes.Load(), PurgeBefore: c.purgeBefore(),
 		CacheBytes: e.opts.PageCacheBytes, FileBytes: e.opts.FileBytes, ReclaimBytes: e.opts.SortedFileBytes, SortInputs: c.sortInputs(),
 		ReclaimSpace: e.disk.available(disk.floor(diskspace.Reclaim)), SortSpace: e.disk.available(disk.Reserve),
 	}
@@ -181,6 +180,12 @@ func (c *rewriter) lockPlanning() {
 	c.planning.Lock()
 }
 
+// pauseRounds waits for the end of the current round, and starts no other until resume is called.
+func (c *rewriter) pauseRounds() (resume func()) {
+	c.lockPlanning()
+	return c.planning.Unlock
+}
+
 // pick returns the next step beside the running ones, and the bytes that wait to be reclaimed and sorted.
 func (c *rewriter) pick(excluded map[catalog.JobKind]bool, running ...*catalog.Step) (s catalog.Step, reclaim, sort int64) {
 	p := c.picker()
@@ -191,15 +196,16 @@ func (c *rewriter) pick(excluded map[catalog.JobKind]bool, running ...*catalog.S
 	}
 	c.wasLow = p.LowSpace
 	now := c.e.env.Clock.Now()
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	p.Catalog.Resume(now)
-	p.Catalog.ResumeSorting(now)
-	reclaim, sort = p.Backlogs()
-	s = p.PickBeside(running)
-	deadlineNear := p.Catalog.Deleted.CountUpTo(c.hurryBefore()) > 0
-	c.e.background.deadlineNear.Store(deadlineNear && (s.Kind != catalog.JobNone && s.Reclaims() || slices.ContainsFunc(running, (*catalog.Step).Reclaims)))
-	c.e.background.purgeBlocked.Store(slices.ContainsFunc(running, p.BlocksPurge))
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		p.Catalog = files
+		files.Resume(now)
+		files.ResumeSorting(now)
+		reclaim, sort = p.Backlogs()
+		s = p.PickBeside(running)
+		deadlineNear := files.Deleted.CountUpTo(c.hurryBefore()) > 0
+		c.e.background.deadlineNear.Store(deadlineNear && (s.Kind != catalog.JobNone && s.Reclaims() || slices.ContainsFunc(running, (*catalog.Step).Reclaims)))
+		c.e.background.purgeBlocked.Store(slices.ContainsFunc(running, p.BlocksPurge))
+	})
 	return s, reclaim, sort
 }
 
@@ -394,15 +400,14 @@ func (c *rewriter) perform(s *catalog.Step, background bool) error {
 // postponeUnchanged postpones the files from which nothing could be copied, so that they do not block other candidates.
 func (c *rewriter) postponeUnchanged(done *catalog.Step) {
 	until := c.e.env.Clock.Now().Add(c.retryDelay())
-	s := &c.e.seal
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, f := range done.Files {
-		deferred := done.Kind.Sorts() && s.catalog.SortAt[f.ID] > 0
-		if s.catalog.Infos[f.ID] == f && !deferred {
-			s.catalog.Postpone(f.ID, until)
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		for _, f := range done.Files {
+			deferred := done.Kind.Sorts() && files.SortAt[f.ID] > 0
+			if files.Infos[f.ID] == f && !deferred {
+				files.Postpone(f.ID, until)
+			}
 		}
-	}
+	})
 }
 
 func (c *rewriter) retryDelay() time.Duration {
@@ -414,23 +419,22 @@ func (c *rewriter) retryDelay() time.Duration {
 
 func (c *rewriter) resumeAll() {
 	until := c.e.env.Clock.Now().Add(2 * retryDelay)
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	c.e.seal.catalog.Resume(until)
+	c.e.seal.withCatalog(func(files *catalog.Catalog) { files.Resume(until) })
 }
 
 // measureExcess is called at each maintenance. It lets a running step speed up if dead bytes accumulate meanwhile.
 func (c *rewriter) measureExcess() {
 	c.cache.update()
 	p := c.picker()
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	toErase, toCopy := p.DueBytes()
-	_, toSort := p.Backlogs()
-	headers := min(toSort, p.Catalog.SmallFramesLive) / sortedPerFreed
-	c.e.background.headerBytes.Store(headers)
-	c.e.background.excessDead.Store(toErase + toCopy + headers)
-	c.e.background.blockedDead.Store(min(p.Excess(), 0) + p.Catalog.PostponedDead)
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		p.Catalog = files
+		toErase, toCopy := p.DueBytes()
+		_, toSort := p.Backlogs()
+		headers := min(toSort, files.SmallFramesLive) / sortedPerFreed
+		c.e.background.headerBytes.Store(headers)
+		c.e.background.excessDead.Store(toErase + toCopy + headers)
+		c.e.background.blockedDead.Store(min(p.Excess(), 0) + files.PostponedDead)
+	})
 }
 
 // addStats fills in the sizes and backlogs.
@@ -438,13 +442,14 @@ func (c *rewriter) addStats(s *Stats) {
 	p := c.picker()
 	overdue := c.e.env.Clock.Now().Add(-c.e.opts.DeletionDeadline)
 	s.Backlog.Clean = c.cleaner.backlog.Load()
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	s.UnsealedFiles = len(c.e.seal.full) + 1
-	s.LiveBytes = p.Catalog.Live
-	s.Backlog.DeadBytes = p.Catalog.Dead
-	s.Backlog.OverdueFiles = p.Catalog.Deleted.CountUpTo(overdue)
-	s.Backlog.Reclaim, s.Backlog.Sort = p.Backlogs()
-	s.Backlog.Sort += p.Catalog.WaitingUnsorted
-	s.CompactionBacklog = s.Backlog.Reclaim + s.Backlog.Sort
+	s.UnsealedFiles = c.e.seal.unsealedFiles()
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		p.Catalog = files
+		s.LiveBytes = files.Live
+		s.Backlog.DeadBytes = files.Dead
+		s.Backlog.OverdueFiles = files.Deleted.CountUpTo(overdue)
+		s.Backlog.Reclaim, s.Backlog.Sort = p.Backlogs()
+		s.Backlog.Sort += files.WaitingUnsorted
+		s.CompactionBacklog = s.Backlog.Reclaim + s.Backlog.Sort
+	})
 }

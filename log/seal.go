@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/fifolock"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
@@ -68,6 +69,8 @@ type sealer struct {
 	running bool // the goroutine has started; a recovery seals without it
 
 	upkeepQueued bool // see queueUpkeep
+
+	installing fifolock.Mutex // held while sorted files are checked and installed
 
 	catalog   catalog.Catalog
 	lastStays atomic.Bool // sorting leaves most of the last sealed file in place
@@ -188,32 +191,18 @@ func (s *sealer) err() error {
 	return s.failed
 }
 
+// unsealedFiles returns the number of WAL files that are not in the index, the active one included.
+func (s *sealer) unsealedFiles() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.full) + 1
+}
+
 // progress returns the last sealed file, and whether full files wait to be sealed.
 func (s *sealer) progress() (sealed uint32, lagging bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sealed, len(s.full) > 0
-}
-
-// fileInfo returns the catalog's record of a file, nil if there is none. The caller must not modify it.
-func (s *sealer) fileInfo(id uint32) *catalog.File {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.catalog.Infos[id]
-}
-
-// sealedFiles returns the files in the index, sorted by number. It includes linked files only if linked is set.
-func (s *sealer) sealedFiles(linked bool) []catalog.File {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var files []catalog.File
-	for _, f := range s.catalog.Infos {
-		if linked || f.Kind != format.FileLinked {
-			files = append(files, *f)
-		}
-	}
-	slices.SortFunc(files, func(a, b catalog.File) int { return cmp.Compare(a.ID, b.ID) })
-	return files
 }
 
 func (s *sealer) wake() {

@@ -149,17 +149,20 @@ func (c *rewriter) headroom(f *catalog.File) int64 {
 
 // inputIsLeaving reports whether a file that no step has taken has spent half of its time in memory.
 func (c *rewriter) inputIsLeaving(running []*catalog.Step) bool {
-	p := catalog.Picker{Catalog: &c.e.seal.catalog, SortInputs: c.sortInputs()}
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	all, old := p.LevelZero()
-	for f := range p.Catalog.Files(all[len(old):]) {
-		taken := slices.ContainsFunc(running, func(s *catalog.Step) bool { return s.Takes(f.ID) })
-		if !taken {
-			return c.headroom(f) < c.recentBytes()/2 && c.recentBytes() > 0
+	p := catalog.Picker{SortInputs: c.sortInputs()}
+	var oldest *catalog.File
+	c.e.seal.withCatalog(func(files *catalog.Catalog) {
+		p.Catalog = files
+		all, old := p.LevelZero()
+		for f := range files.Files(all[len(old):]) {
+			taken := slices.ContainsFunc(running, func(s *catalog.Step) bool { return s.Takes(f.ID) })
+			if !taken {
+				oldest = f
+				return
+			}
 		}
-	}
-	return false
+	})
+	return oldest != nil && c.headroom(oldest) < c.recentBytes()/2 && c.recentBytes() > 0
 }
 
 // maxStepBytes returns the largest input of a step of level 0 if memory is plentiful.

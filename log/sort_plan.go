@@ -29,13 +29,13 @@ func (c *rewriter) dropExpiring(runs []sourceRun, files map[uint32]*catalog.File
 			longest[r.File] = max(longest[r.File], time.Duration(r.remaining)*time.Millisecond)
 		}
 	}
-	c.e.seal.mu.Lock()
-	defer c.e.seal.mu.Unlock()
-	for id, bytes := range expiring {
-		if 4*bytes >= 3*files[id].Live && c.e.seal.catalog.DeferSorting(id, now.Add(longest[id]+2*interval)) {
-			delete(files, id)
+	c.e.seal.withCatalog(func(all *catalog.Catalog) {
+		for id, bytes := range expiring {
+			if 4*bytes >= 3*files[id].Live && all.DeferSorting(id, now.Add(longest[id]+2*interval)) {
+				delete(files, id)
+			}
 		}
-	}
+	})
 	return slices.DeleteFunc(runs, func(r sourceRun) bool { return files[r.File] == nil })
 }
 

@@ -37,11 +37,22 @@ import (
 // truncated to 80, and new records 80-89 are sealed in WAL file 6. The commit inserts only 20-79 from the sorted file.
 // The run in file 6 stays, because its source WAL file is newer than the copy's.
 
+// betweenInstallations calls change while no sorted file is being installed. It fails if a valid one is not in the index yet.
+func (s *sealer) betweenInstallations(change func()) error {
+	s.installing.Lock()
+	defer s.installing.Unlock()
+	if s.hasPending.Load() {
+		return errInstallPending
+	}
+	change()
+	return nil
+}
+
 // install makes durable sorted files valid. It runs on the sealer's goroutine. valid reports whether the files may be
 // valid now, in which case they must not be removed, even if there is an error.
 func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
-	s.e.rewrite.installing.Lock()
-	defer s.e.rewrite.installing.Unlock()
+	s.installing.Lock()
+	defer s.installing.Unlock()
 	if err := s.commitPending(); err != nil {
 		return false, err
 	}

@@ -73,10 +73,10 @@ func (s *survey) step() error {
 }
 
 func (s *survey) isDue() bool {
-	s.e.seal.mu.Lock()
-	defer s.e.seal.mu.Unlock()
+	scattered := 0
+	s.e.seal.withCatalog(func(files *catalog.Catalog) { scattered = len(files.Scattered) })
 	helped := s.found && (s.previous == 0 || s.extents < s.previous*7/8)
-	return !s.started || helped && len(s.e.seal.catalog.Scattered) == 0
+	return !s.started || helped && scattered == 0
 }
 
 func (s *survey) examine(f *catalog.File) (filled, scattered bool, err error) {
@@ -108,10 +108,10 @@ func (s *survey) mark(filled, scattered []uint32) error {
 	}
 	seal := &s.e.seal
 	return seal.runJob(func() error {
-		seal.mu.Lock()
-		defer seal.mu.Unlock()
-		seal.catalog.Modify(filled, func(f *catalog.File) { f.Erasure = catalog.ErasureStats{} })
-		seal.catalog.Modify(scattered, func(f *catalog.File) { f.Scattered = true })
+		seal.withCatalog(func(files *catalog.Catalog) {
+			files.Modify(filled, func(f *catalog.File) { f.Erasure = catalog.ErasureStats{} })
+			files.Modify(scattered, func(f *catalog.File) { f.Scattered = true })
+		})
 		return nil
 	})
 }

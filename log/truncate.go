@@ -84,12 +84,10 @@ func (l *Log) PauseCompaction() (resume func(), err error) {
 		defer l.mu.Unlock()
 		l.mutableRare().cleanPauses += delta
 	}
-	l.e.rewrite.installing.Lock()
-	defer l.e.rewrite.installing.Unlock()
-	if l.e.seal.hasPending.Load() {
-		return nil, errInstallPending
+	err = l.e.seal.betweenInstallations(func() { pause(1) })
+	if err != nil {
+		return nil, err
 	}
-	pause(1)
 	return func() { pause(-1) }, nil
 }
 

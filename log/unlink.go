@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -231,17 +232,20 @@ func (u *unlinker) count(d deletion) error {
 
 // worthSealing reports whether the deletions empty a file, or amount to a WAL file or to 5% of the live bytes.
 func (u *unlinker) worthSealing() bool {
-	s, o := &u.e.seal, &u.e.opts
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	total := int64(0)
-	for id, dead := range u.dead {
-		if f := s.catalog.Infos[id]; f != nil && f.Live > 0 && dead >= f.Live {
-			return true
+	var total, live int64
+	empties := false
+	u.e.seal.withCatalog(func(files *catalog.Catalog) {
+		live = files.Live
+		for id, dead := range u.dead {
+			if f := files.Infos[id]; f != nil && f.Live > 0 && dead >= f.Live {
+				empties = true
+				return
+			}
+			total += dead
 		}
-		total += dead
-	}
-	return total >= min(o.FileBytes, max(o.CompactDeadBytes, s.catalog.Live/20))
+	})
+	o := &u.e.opts
+	return empties || total >= min(o.FileBytes, max(o.CompactDeadBytes, live/20))
 }
 
 // sealActive begins a new WAL file, even if the active one is not full, and waits until everything before it is sealed.

@@ -127,11 +127,15 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 	e := u.e
 	purgeBefore := catalog.Seconds(e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2))
 	low := e.disk.low.Load()
-	e.seal.mu.Lock()
-	defer e.seal.mu.Unlock()
+	infos := make([]*catalog.File, len(ids))
+	e.seal.withCatalog(func(files *catalog.Catalog) {
+		for i, id := range ids {
+			infos[i] = files.Infos[id]
+		}
+	})
 	files := make(deadFiles, len(ids))
 	for i, id := range ids {
-		f := e.seal.catalog.Infos[id]
+		f := infos[i]
 		hadRecords := f.DeletedAt != 0 || f.Payload > 0 || f.Total > 0
 		overdue := f.DeletedAt != 0 && int64(f.DeletedAt) <= purgeBefore
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them

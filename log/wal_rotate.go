@@ -103,10 +103,7 @@ func (w *writer) create(end *format.WALEnd) (*file, int64, error) {
 	if err != nil {
 		return nil, 0, errors.Join(err, h.Close(), w.e.files.unlink(id))
 	}
-	w.e.files.mu.Lock()
-	f.createdByProcess = true
-	w.e.files.setOpen(f, h, 2) // the writer's reference, until the file is sealed, and the syncer's, until it is durable
-	w.e.files.mu.Unlock()
+	w.e.files.setCreated(f, h)
 	if f.staleEnd > 0 {
 		w.e.counts.recycled.Add(1)
 	}
