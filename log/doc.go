@@ -12,7 +12,8 @@
 // configuration. Package partition calls it, and package node maps the configuration to Options.
 //
 // Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), replay.go (crash recovery) and
-// rewrite.go (background jobs). The on-disk formats are described in docs/format.
+// rewrite.go (background jobs). The on-disk formats are described in docs/format. README.md follows a record from the WAL into a
+// sorted file, and has the order of the locks and the invariants.
 //
 // # Terms
 //
@@ -64,7 +65,7 @@
 //	recover      is the startup as a whole; replay* is the part that applies unsealed files.
 //	repair*      corrects transaction state that contradicts the records.
 //	check        checks a range of a running log; scrub checks all files in the background; verify* checks a stopped directory.
-//	index_repair restores corrupt tables of the index from parity; index_rebuild and replay* replace the whole index.
+//	index_parity lets internal/index restore corrupt tables; index_rebuild and replay* replace the whole index.
 //	read_errors  turns persistently failing reads into holes.
 //
 // All files, by purpose:
@@ -75,18 +76,18 @@
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       checkpoint, transactions, repair*
 //	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
-//	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second)
-//	Scheduling      background (the tasks), index_scheduled (Pebble's tables), file_removal
+//	Index           memory_index (unsealed files), seal* (from memory to internal/index), index_parity
+//	Scheduling      background (the tasks), file_removal
 //	Rewriting       rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
-//	Deleting        retain, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
+//	Deleting        retain*, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_agreement, index_rebuild, doubt
-//	Corruption      check, read_errors, index_repair, scrub*, corrupt_files, holes, verify*, dump
+//	Corruption      check, read_errors, scrub*, corrupt_files, holes, verify*, dump
 //	Tiered storage  tiered*, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //
 // # Parts
 //
-// The packages below internal/ cannot refer to the engine, and have their own tests. These are pure, which internal/arch checks:
+// The packages below internal/ cannot refer to the engine. These are pure, which internal/arch checks:
 //
 //	format       file headers, frames and control records
 //	indexkey     the keys of the index
@@ -97,8 +98,14 @@
 //	compaction   which records compaction by key removes
 //	catalog      the statistics of the files, and the pickers that choose the next step of rewriting
 //
-// Of the others, ring (for direct writes) and mapped (for buffered files) keep recent WAL data in memory, iosched schedules background
-// work between the WAL's syncs, parity restores damaged pages, flow admits appends (back-pressure), and diskio classifies I/O errors.
+// The others have locks or do I/O:
+//
+//	flow          admits appends (back-pressure)
+//	index         the Pebble index: its keys, summaries, pending removals and repair
+//	diskio        exact reads, and the classification of I/O errors
+//	ring, mapped  keep recent WAL data in memory, for direct and for buffered files
+//	iosched       schedules background work between the WAL's syncs
+//	parity        restores damaged pages
 //
 // # Tests of the whole engine
 //

@@ -25,9 +25,8 @@ import (
 // checker (read_errors.go), the writer of the index's parity (index_parity.go) and the rewriter (rewrite.go). Scrub adds the scrubber.
 // Retention, the rewriter's steps and the workers for compaction by key (cleaner.go) run only while there is work.
 //
-// The lock order is Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of queue.mu, flow.mu
-// and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of
-// these locks.
+// README.md has the order of all locks. internal/arch lists the fields that each component may use. Listeners and
+// Append.Done are called without any lock.
 type Engine struct {
 	Syncs SyncMeter
 

@@ -245,7 +245,7 @@ func TestRandomOperationsMatchModel(t *testing.T) {
 					s := &simulation{
 						t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
 					}
-					if seed%4 != 3 { // with changeRuns 0, every deletion leaves a pending removal
+					if seed%4 != 3 { // with ChangeRuns 0, every deletion leaves a pending removal
 						s.limits = index.Limits{SectionRuns: 1 + int(seed%3), ChangeRuns: int(seed % 4)}
 					}
 					if strings.HasPrefix(name, "imported") {

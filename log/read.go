@@ -23,7 +23,7 @@ type Cursor struct {
 	entry       stored.Entry
 	pos         int64
 	truncations uint32
-	changes     uint32 // index.changes before the read
+	changes     uint32 // Index.ChangeCount before the read
 	valid       bool
 	following   []batchEnd // the batches from pos on whose headers are already known
 	ahead       *lookAhead // nil unless the read ended in the index

@@ -25,7 +25,7 @@ func (s *sealer) noteOtherFrames(file uint32, bytes int64, dropped stored.FrameM
 // skipped frames.
 func (b *indexChange) setFrameMap(captures []*capture) {
 	if b.s.e.opts.fileLimits().SmallFrames(b.Infos[b.f.id]) {
-		return // see catalog.erasable
+		return // see Catalog.erasable
 	}
 	b.s.mu.Lock()
 	others := b.s.others[b.f.id]

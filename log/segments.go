@@ -68,7 +68,7 @@ type segmentWalk struct {
 	walked  int64  // bytes of the batches that were added
 
 	total        int64  // walked plus the last result of following; 0: not measured
-	totalChanges uint32 // index.changes at that time
+	totalChanges uint32 // Index.ChangeCount at that time
 
 	// added is called after batches were added to segment. ended is called when segment is complete, because the batch
 	// at next starts another one or the log ends there. It is not called for a segment below the log start offset. The

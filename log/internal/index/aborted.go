@@ -48,7 +48,7 @@ func (b *Batch) DeleteAborted(id tp, marker offset) {
 	b.set(indexkey.OfOffset(nil, indexkey.Aborted, id, marker), nil)
 }
 
-// DeleteAllAborted deletes the aborted transactions that the index has of a log. It takes effect in resolveDeletions.
+// DeleteAllAborted deletes the aborted transactions that the index has of a log. It takes effect in ResolveDeletions.
 func (b *Batch) DeleteAllAborted(id tp) {
 	b.delExisting(indexkey.OfLog(nil, indexkey.Aborted, id), indexkey.AfterLog(nil, indexkey.Aborted, id))
 }

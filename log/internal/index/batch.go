@@ -17,7 +17,7 @@ import (
 type Batch struct {
 	Infos    map[uint32]*catalog.File // the records of the files that change; see info and SetFiles
 	Unlinked []uint32                 // the files that SetFiles removes from the index
-	RunsRead int                      // see isFull
+	RunsRead int                      // see IsFull
 
 	x          *Index
 	worker     *iosched.Worker

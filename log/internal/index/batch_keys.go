@@ -60,7 +60,7 @@ func (b *Batch) SetFrames(file uint32, frames stored.FrameMap) {
 }
 
 // AddEntries adds entries of a log, in the order of their offsets, without copying them. Calls must come in the order of the logs.
-// These entries win over those of setEntry.
+// These entries win over those of SetEntry.
 func (b *Batch) AddEntries(id tp, entries []stored.Entry) {
 	b.entries = append(b.entries, logEntries{id, entries})
 }
@@ -90,14 +90,14 @@ func (b *Batch) DeleteEntries(id tp, first, last offset) {
 // offsetKinds are the kinds of keys that describe the records at an offset.
 var offsetKinds = []byte{indexkey.Aborted, indexkey.Entry, indexkey.Hole, indexkey.Run}
 
-// DeleteLog deletes all keys of a log. The caller subtracts its runs with CountRun, and calls resolveDeletions.
+// DeleteLog deletes all keys of a log. The caller subtracts its runs with CountRun, and calls ResolveDeletions.
 func (b *Batch) DeleteLog(id tp) {
 	for _, kind := range indexkey.LogKinds {
 		b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.AfterLog(nil, kind, id))
 	}
 }
 
-// DeleteBelow deletes the keys below a new log start offset. The caller subtracts the runs with CountRun, and calls resolveDeletions.
+// DeleteBelow deletes the keys below a new log start offset. The caller subtracts the runs with CountRun, and calls ResolveDeletions.
 func (b *Batch) DeleteBelow(id tp, start offset) {
 	for _, kind := range offsetKinds {
 		b.delExisting(indexkey.OfLog(nil, kind, id), indexkey.OfOffset(nil, kind, id, start))

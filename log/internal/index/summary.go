@@ -209,7 +209,7 @@ type summaryEdit struct {
 	edits map[int]*sectionEdit // by the index in old
 }
 
-// countInSummary is the part of countRun that maintains the log's summary.
+// countInSummary is the part of CountRun that maintains the log's summary.
 func (b *Batch) countInSummary(id tp, r *stored.Run, sign int) {
 	all := &b.x.summaries
 	m := b.summaryEdits[id]

@@ -24,19 +24,19 @@ const (
 	Hole         = 'h' // log, last offset -> hole
 	Segment      = 'g' // log -> the deleted prefix of its first segment
 	Tiered       = 't' // log -> Tiered
-	Retention    = 'k' // log -> storedRetention
-	Removal      = 'd' // log -> pendingRemoval
+	Retention    = 'k' // log -> stored.Retention
+	Removal      = 'd' // log -> index.Removal
 	Section      = 'u' // log, from -> section
 	Checksum     = 'v' // -> the checksum with which the sections are valid
 	FirstSegment = 'w' // log -> firstSegment
-	File         = 'f' // file -> fileInfo
+	File         = 'f' // file -> catalog.File
 	Delta        = 'q' // log -> epochs, and the producers that changed since State
-	Stats        = 'n' // file -> fileStats
+	Stats        = 'n' // file -> catalog.Stats
 	Contents     = 'l' // file -> extents that it was written with
 	Frames       = 'o' // file -> frameMap
 	Rebuild      = 'b' // -> the progress of a rebuild; file -> its survey. See log/replay_resume.go
-	Engine       = 's' // -> engineState
-	Garbage      = 'z' // -> see indexGarbage; the last of all keys
+	Engine       = 's' // -> stored.EngineState
+	Garbage      = 'z' // -> see index/garbage.go; the last of all keys
 )
 
 // LogKinds lists the kinds whose keys belong to a log, in the order of their bytes. The keys of summaries are removed with their runs.
