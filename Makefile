@@ -351,9 +351,9 @@ sim-bugs: ## Inject known bugs and check that the simulation detects each (RUN=r
 	go test -tags=plantedbugs ./sim ./sim/internal/modeltest ./tier ./controller/quorum -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
 
 .PHONY: bench
-bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
-	@go build -o bin/ ./bench/ceiling ./bench/compare
-	@exec bin/compare -targets -streambus='$(BIN)' -ceiling='$(CURDIR)/bin/ceiling' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
+bench: build ## Benchmark against Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
+	@go build -o bin/ ./bench/bucket ./bench/compare
+	@exec bin/compare -targets -streambus='$(BIN)' -bucket='$(CURDIR)/bin/bucket' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
 
 .PHONY: bench-headline
 bench-headline: RESULTS := bin/results/headline/$(shell date +%Y%m%d-%H%M%S)

@@ -13,7 +13,7 @@
 // Subpackages:
 //   - ageing measures the disk costs of writing, reading and deleting records on an old file system.
 //   - availability measures outages and lost records under faults, compared with Kafka.
-//   - ceiling does only the work that no broker can avoid, which gives an upper bound for the hardware.
+//   - bucket emulates an object store for the rows about tiered storage.
 //   - internal/child starts processes that end with the benchmark.
 //   - internal/container limits the memory of processes.
 //   - internal/disk runs a command on a journaled file system or a simulated cloud disk.

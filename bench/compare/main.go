@@ -37,7 +37,7 @@ type settings struct {
 	subjects  []string
 	streambus string // binary
 	before    string // binary of an earlier build; may be empty
-	ceiling   string // binary
+	bucket    string // binary
 	jars      string // directory
 	dir       string
 	device    string // description; may be empty
@@ -66,8 +66,8 @@ func main() {
 	nodes := flag.String("nodes", "", "put clusters of these comma-separated sizes through faults and operations, and print the costs per node")
 	flag.StringVar(&subjects, "subjects", strings.Join(subjectNames(), ","), "what to compare, of "+strings.Join(subjectNames(), ", "))
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
-	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka and the ceilings; -headline: as further columns")
-	flag.StringVar(&s.ceiling, "ceiling", "", "-targets: the ceiling's binary; empty: built from this checkout")
+	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka; -headline: as further columns")
+	flag.StringVar(&s.bucket, "bucket", "", "-targets: the binary of the object store; empty: built from this checkout")
 	flag.StringVar(&s.jars, "jars", kafkajars.DefaultDir(), "directory of Kafka's jars; filled by Maven if it is empty")
 	flag.StringVar(&s.dir, "dir", os.TempDir(), "where the brokers keep their data while they run: the disk that is measured")
 	flag.IntVar(&s.rounds, "rounds", 1, "how often all are run forth and back; -headline: rounds of each load")

@@ -15,9 +15,6 @@ import (
 
 // provide builds or downloads the programs to compare.
 func (s *settings) provide(ctx context.Context) error {
-	if slices.Contains(s.subjects, withBucket) {
-		s.subjects = append(s.subjects, "ceiling")
-	}
 	kafka := slices.ContainsFunc(s.subjects, func(n string) bool { return strings.HasPrefix(n, "kafka") })
 	if kafka {
 		if err := kafkajars.Fetch(ctx, s.jars, s.log); err != nil {
@@ -32,7 +29,7 @@ func (s *settings) provide(ctx context.Context) error {
 	}
 	return errors.Join(
 		s.build(ctx, "streambus", "cmd/streambus", &s.streambus),
-		s.build(ctx, "ceiling", "bench/ceiling", &s.ceiling),
+		s.build(ctx, withBucket, "bench/bucket", &s.bucket),
 		s.install(ctx, "compare-installed", &s.streambus),
 		s.install(ctx, "compare-installed-before", &s.before))
 }

@@ -45,10 +45,10 @@ func rowNames() (names []string) {
 
 var bulkNever = row{
 	name: "produce-bulk-never", title: "produce `never`, acks=1, 1000 x 100 B, 6 partitions",
-	sides: [columns]string{"streambus-never", "ceiling", "kafka-tidy"}, reference: "the ceiling", warmUps: 1,
+	sides: [columns]string{ours: "streambus-never", theirs: "kafka-tidy"}, warmUps: 1,
 	round: produceRound(bulkPartitions, bulk(1)),
 	figures: []figure{
-		{recordsSec, thousands, []goal{atLeast(beside, 0.7, "70% of the ceiling"), atLeast(theirs, 2, "2 x Kafka")}},
+		{recordsSec, thousands, []goal{atLeast(theirs, 2, "2 x Kafka")}},
 		{cpuRecord, unit("%.3f µs"), []goal{atMost(theirs, 1.0/3, "1/3 of Kafka's")}},
 		{p99, unit("%.1f ms"), nil},
 	},
@@ -56,10 +56,10 @@ var bulkNever = row{
 
 var bulkAlways = row{
 	name: "produce-bulk-always", title: "produce `always`, acks=all, 1000 x 100 B, 6 partitions; Kafka does not sync",
-	sides: [columns]string{"streambus", "ceiling-synced", "kafka-tidy"}, reference: "the ceiling with group commit", warmUps: 1,
+	sides: [columns]string{ours: "streambus", theirs: "kafka-tidy"}, warmUps: 1,
 	round: produceRound(bulkPartitions, bulk(-1)),
 	figures: []figure{
-		{recordsSec, thousands, []goal{atLeast(beside, 0.9, "90% of the ceiling"), atLeast(theirs, 1, "not below Kafka")}},
+		{recordsSec, thousands, []goal{atLeast(theirs, 1, "not below Kafka")}},
 		{cpuRecord, unit("%.3f µs"), nil},
 		{p99, unit("%.1f ms"), nil},
 	},
@@ -67,10 +67,10 @@ var bulkAlways = row{
 
 var smallAlways = row{
 	name: "produce-small-always", title: "produce `always`, acks=all, 10 x 100 B, 6 partitions, 64 connections with one request each; Kafka does not sync",
-	sides: [columns]string{"streambus", "ceiling-synced", "kafka-tidy"}, reference: "the ceiling with group commit", warmUps: 1,
+	sides: [columns]string{ours: "streambus", theirs: "kafka-tidy"}, warmUps: 1,
 	round: produceRound(bulkPartitions, bench.ProduceOptions{BatchRecords: 10, RecordSize: 100, Connections: 64, InFlight: 1, Acks: -1}),
 	figures: []figure{
-		{recordsSec, thousands, []goal{atLeast(beside, 0.7, "70% of the ceiling"), atLeast(theirs, 1, "above Kafka")}},
+		{recordsSec, thousands, []goal{atLeast(theirs, 1, "above Kafka")}},
 		{cpuRequest, unit("%.1f µs"), nil},
 		{p99, unit("%.1f ms"), nil},
 	},
@@ -78,10 +78,10 @@ var smallAlways = row{
 
 var smallNever = row{
 	name: "produce-small-never", title: "produce `never`, acks=1, 10 x 100 B, 100 partitions",
-	sides: [columns]string{"streambus-never", "ceiling", "kafka-tidy"}, reference: "the ceiling", warmUps: 1,
+	sides: [columns]string{ours: "streambus-never", theirs: "kafka-tidy"}, warmUps: 1,
 	round: produceRound(100, small),
 	figures: []figure{
-		{recordsSec, thousands, []goal{atLeast(beside, 0.7, "70% of the ceiling"), atLeast(theirs, 2.5, "2.5 x Kafka")}},
+		{recordsSec, thousands, []goal{atLeast(theirs, 2.5, "2.5 x Kafka")}},
 		{cpuRequest, unit("%.1f µs"), []goal{atMost(theirs, 1.0/3, "1/3 of Kafka's")}},
 		{p99, unit("%.1f ms"), nil},
 	},
@@ -90,7 +90,7 @@ var smallNever = row{
 // bulkPartitions are those of the rows with large batches.
 const bulkPartitions = 6
 
-// bulk is the load of large batches: the fewest connections with which the ceiling is at its best.
+// bulk is the load of large batches.
 func bulk(acks int16) bench.ProduceOptions {
 	return bench.ProduceOptions{BatchRecords: 1000, RecordSize: 100, Connections: 4, InFlight: 5, Acks: acks}
 }
@@ -148,11 +148,11 @@ func loadValues(r *bench.Result) values {
 
 var fetchLarge = row{
 	name: "fetch-large", title: "fetch, responses of 1 to 4 MB from the page cache",
-	sides: [columns]string{"streambus-never", "ceiling-apart", "kafka-tidy"}, reference: "a process that answers by sendfile", warmUps: 1,
+	sides: [columns]string{ours: "streambus-never", theirs: "kafka-tidy"}, warmUps: 1,
 	begin: fill(bulkPartitions, bulk(1), 1), round: fetchRound(bench.ConsumeOptions{Connections: 2, MaxBytes: 4 << 20, PartitionMax: 1 << 20}),
 	figures: []figure{
-		{gbSec, unit("%.2f"), []goal{atLeast(beside, 0.9, "90% of it")}},
-		{cpuGB, unit("%.3f s"), []goal{atMost(beside, 1.1, "within 10% of it")}},
+		{gbSec, unit("%.2f"), nil},
+		{cpuGB, unit("%.3f s"), nil},
 		{requestsSec, thousands, nil},
 	},
 }

@@ -23,7 +23,7 @@ import (
 // The subjects of a scene. All have an object store, and do not wait long before they compact, delete or rebalance.
 const (
 	withStore  = "streambus-store"  // its store is a directory in memory
-	withBucket = "streambus-bucket" // its store is the ceiling's bucket
+	withBucket = "streambus-bucket" // its store is bench/bucket
 	withLogins = "streambus-logins" // has a second listener, with TLS and PLAIN
 )
 

@@ -66,7 +66,7 @@ func createTopic(ctx context.Context, t bench.Target) (*bench.Result, error) {
 func replayRow(codec string) row {
 	return row{
 		name: "replay-" + codec, title: "replay of a batch of 32 JSON records, compression " + codec + "; only StreamBus syncs",
-		sides: [columns]string{stockSide, "ceiling-decompress", stockKafka}, reference: "a process that only decompresses",
+		sides:   [columns]string{ours: stockSide, theirs: stockKafka},
 		warmUps: 1, sharesWarmUp: true, metersItself: true,
 		round: func(ctx context.Context, u *suite, side string) (values, error) {
 			load := u.produce(replayOptions(codec))

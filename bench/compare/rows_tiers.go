@@ -22,7 +22,7 @@ const (
 // startBucket starts the scene's object store.
 func (s *scene) startBucket(ctx context.Context) (*running, error) {
 	b, err := s.startNew(ctx, subject{command: func(with settings, p place) *exec.Cmd {
-		return s.onAnotherMachine(context.WithoutCancel(ctx), ceilingCommand("--bucket", s.identity.file)(with, p))
+		return s.onAnotherMachine(context.WithoutCancel(ctx), exec.Command(with.bucket, "--listen", p.address(0), "--identity", s.identity.file))
 	}})
 	if err != nil {
 		return nil, err

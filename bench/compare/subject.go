@@ -73,19 +73,15 @@ var subjects = map[string]subject{
 	},
 }
 
-// measures are the other subjects of -targets: programs that do only the work that no broker can avoid, and a Kafka that deletes the
+// measures are the other subjects of -targets, among them a Kafka that deletes the
 // files of removed topics at once. By default it does so a minute later, which would disturb another round.
 var measures = map[string]subject{
-	"ceiling":        {title: "ceiling", command: ceilingCommand()},
-	"ceiling-synced": {title: "ceiling with group commit", command: ceilingCommand("--group-commit")},
-	"ceiling-apart":  {title: "ceiling that answers by sendfile", command: ceilingCommand("--apart")},
 	"kafka-tidy": {
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
 		prepare: formatKafka(promptDeletion),
 	},
-	stockKafka:           {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + promptRetention + "\n" + noJoinDelay)},
-	stockSide:            {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
-	"ceiling-decompress": {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
+	stockKafka: {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + promptRetention + "\n" + noJoinDelay)},
+	stockSide:  {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
 
 	withSlowSyncs:  {title: "StreamBus with slow syncs", command: withSyncDelay(streambusCommand())},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
@@ -125,12 +121,6 @@ func streambusCommand(extra ...string) func(settings, place) *exec.Cmd {
 			args = append(args, "--node-id", strconv.Itoa(p.nodeID), "--quorum", p.voters)
 		}
 		return s.overrides.command(s.streambus, append(args, extra...))
-	}
-}
-
-func ceilingCommand(extra ...string) func(settings, place) *exec.Cmd {
-	return func(s settings, p place) *exec.Cmd {
-		return exec.Command(s.ceiling, append([]string{"--listen", p.address(0), "--dir", p.dir}, extra...)...)
 	}
 }
 

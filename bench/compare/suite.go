@@ -42,7 +42,7 @@ var fullPlan = plan{
 // The columns of the table.
 const (
 	ours    = iota // StreamBus
-	beside         // what the row's figure is told as a share of: the ceiling, a loop
+	beside         // what the row's figure is told as a share of: another configuration, a loop
 	theirs         // Apache Kafka
 	columns = iota
 )
@@ -410,9 +410,6 @@ const (
 // remove takes a round's data off the disk, and leaves nothing to be written: no round pays for the one before.
 func (u *suite) remove(ctx context.Context, side, topic string) error {
 	defer syscall.Sync()
-	if strings.HasPrefix(side, "ceiling") {
-		return u.end(side, false)
-	}
 	b, err := u.broker(ctx, side)
 	if err != nil {
 		return err

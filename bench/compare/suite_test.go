@@ -23,7 +23,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		t.Skip("no /proc")
 	}
 	s, log := testSettings(t)
-	s.streambus, s.ceiling = built(t, s, "cmd/streambus"), built(t, s, "bench/ceiling")
+	s.streambus, s.bucket = built(t, s, "cmd/streambus"), built(t, s, "bench/bucket")
 	p := fullPlan
 	p.pairs, p.size, p.kafka, p.rowTimeout = 1, 2_000_000, false, time.Minute
 	p.many, p.spread, p.rest, p.idle, p.quiet, p.warmUp = 50, 30, time.Millisecond, time.Millisecond, 20*time.Millisecond, 50*time.Millisecond

@@ -137,8 +137,8 @@ func reportTargets(out io.Writer, s settings, p plan, outcomes []outcome) error 
 
 func reportRows(w io.Writer, s settings, p plan, outcomes []outcome) {
 	fmt.Fprintf(w, "Rounds of %s MB of values or of %s, whichever comes first; A B C, C B A; %d pairs, where nothing else is said. Before each "+
-		"round the data of the one before is removed and everything is synced; every round has a topic of its own, and the ceiling a process "+
-		"of its own. The first batch of each partition is sent before a round of produce begins. Medians and quartiles of the rounds; ratios are of the rounds of a pair, StreamBus divided by the other.\n\n",
+		"round the data of the one before is removed and everything is synced; every round has a topic of its own. "+
+		"The first batch of each partition is sent before a round of produce begins. Medians and quartiles of the rounds; ratios are of the rounds of a pair, StreamBus divided by the other.\n\n",
 		thousands(float64(p.size)/1e6), s.duration, p.pairs)
 	fmt.Fprintf(w, "| figure | StreamBus | beside it | Apache Kafka %s | ratio to it | ratio to Kafka | target | met |\n|---|---|---|---|---|---|---|---|\n", kafkaVersion)
 	for _, o := range outcomes {

@@ -1,20 +1,24 @@
+// Command bucket emulates a remote object store for the tiered-storage rows of bench/compare. It implements the S3 upload API over TLS and
+// reads every byte, but stores only small objects, so that it does not compete with the measured broker for memory or disk.
 package main
-
-// With -bucket, the program emulates a remote object store. It implements the S3 upload API over TLS and reads every byte, but stores only
-// small objects, so that it does not compete with the measured broker for memory or disk.
 
 import (
 	"bytes"
 	"encoding/xml"
+	"flag"
+	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/wakeful"
 )
 
 // largestKept is more than a manifest has.
@@ -33,8 +37,21 @@ type object struct {
 	data     []byte // nil if it is larger than largestKept
 }
 
-// serveBucket returns when l is closed. identity is a file with a key and its certificate.
-func serveBucket(l net.Listener, identity string) error {
+func main() {
+	wakeful.Relaunch()
+	listen := flag.String("listen", "127.0.0.1:9000", "address, host:port")
+	identity := flag.String("identity", "", "PEM file with the key and the certificate")
+	flag.Parse()
+	fmt.Fprintln(os.Stderr, "bucket:", serve(*listen, *identity))
+	os.Exit(1)
+}
+
+// serve returns only after an error. identity is a file with a key and its certificate.
+func serve(listen, identity string) error {
+	l, err := env.System().Net.Listen("tcp", listen) // without pacing, like StreamBus's connections within a machine
+	if err != nil {
+		return err
+	}
 	s := &http.Server{Handler: &bucket{objects: map[string]object{}}, ReadHeaderTimeout: time.Minute}
 	return s.ServeTLS(l, identity, identity)
 }
