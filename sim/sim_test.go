@@ -134,7 +134,7 @@ func TestSeedIsDeterministic(t *testing.T) {
 		t.Skip("builds with invariants or the race detector are not deterministic")
 	}
 	// Goroutines that wake one another share one slice of the scheduler, so that it may end though no step took long.
-	const fewRuns, maxRuns = 4, 12
+	const fewRuns, maxRuns = 4, 36
 	type outcome struct {
 		hash  uint64
 		steps int
