@@ -209,9 +209,9 @@ func TestCopyFollowsAnUncleanElection(t *testing.T) {
 	})
 	c.produce(c.client(), "c=2 d=3")
 	c.commit("readers", 3)
+	source.awaitOffset("readers", 6)
 	c.back(cli.LinkRequest{})
 	must(t, source.has(topic, false, "a=0 b=1 lost=1 lost=2 lost=3 c=2 d=3"))
-	source.awaitOffset("readers", 6)
 }
 
 func TestTombstonesExpireOnceTheyAreCopied(t *testing.T) {
@@ -298,9 +298,10 @@ func TestCopyStopsWithoutItsProgress(t *testing.T) {
 
 	_, err = c.command(cli.LinkRequest{Op: "delete"})
 	must(t, err)
-	topics, err = c.admin.ListTopicsWithInternal(kadm.WithAuthorizedOps(t.Context()))
-	must(t, err)
-	must(t, equal(topics.Has(controller.LinkBackTopic), false))
+	testwait.NoError(t, func() error {
+		topics, err := c.admin.ListTopicsWithInternal(kadm.WithAuthorizedOps(t.Context()))
+		return errors.Join(err, equal(topics.Has(controller.LinkBackTopic), false))
+	})
 }
 
 func TestTopicThatTheSourceRejectsHoldsUpNoOther(t *testing.T) {
