@@ -70,6 +70,9 @@ func (c selectionCluster) state() (lines []string) {
 		"group describe --all", "acl list", "quota list", "user list",
 	} {
 		for line := range strings.Lines(c.must(command)) {
+			if strings.HasPrefix(line, "diagnosis: ") { // it follows the offsets with a delay
+				continue
+			}
 			lines = append(lines, command+": "+strings.Join(strings.Fields(line), " "))
 		}
 	}
