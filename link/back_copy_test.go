@@ -117,7 +117,8 @@ func TestCopySurvivesFormerLeaders(t *testing.T) {
 	c, hooks := startSwitched(source, embedded.Options{Nodes: 3})
 	c.produce(c.local, numbered(0, 60))
 	c.commit("readers", 41)
-	paused, resume := c.pause(hooks, "stored")
+	formerStep := "stored"
+	paused, resume := c.pause(hooks, formerStep)
 	c.startCopying()
 	for _, step := range []string{"stored", "produced", "produced", "stored", "produced"} { // each leader resumes after its successor has paused
 		c.await(paused)
@@ -125,7 +126,15 @@ func TestCopySurvivesFormerLeaders(t *testing.T) {
 		paused, resume = c.pause(hooks, step)
 		c.moveLeader()
 		c.await(paused)
-		resumeFormer()
+		if formerStep == "stored" { // it still sends its batch, and must not take the next pause
+			produced := make(chan struct{})
+			hooks.after("produced", func() { close(produced) })
+			resumeFormer()
+			c.await(produced)
+		} else {
+			resumeFormer()
+		}
+		formerStep = step
 	}
 	resume()
 	c.back(cli.LinkRequest{}, "received 60 records")
