@@ -228,10 +228,9 @@ func (c *backCopier) assignOne(ctx context.Context, p *outgoing, t *kmsg.Metadat
 // release returns a partition to the copier after an error.
 func (c *backCopier) release(p *outgoing, err error) {
 	began := p.fail(err, c.now())
-	_, stopped := errors.AsType[stoppedError](err)
 	switch {
 	case p.replaced.Load() || errors.Is(err, context.Canceled) || errors.Is(err, errNotPrepared):
-	case stopped && began:
+	case isStopped(err) && began:
 		c.Logger.Warn("the copy to the link's source stopped", "link", c.opened.Name, "partition", p.String(), "error", err)
 	case c.Retrying != nil:
 		c.Retrying("link_back", err, "link", c.opened.Name, "partition", p.String())

@@ -232,11 +232,6 @@ func (p *outgoing) fail(err error, now time.Time) (began bool) {
 	return began
 }
 
-func isStopped(err error) bool {
-	_, stopped := errors.AsType[stoppedError](err)
-	return stopped
-}
-
 // stallGrace is how long a transient error lasts before its partition counts as stalled. It covers an election in either cluster, and the
 // preparation of a new topic.
 const stallGrace = 4 * metadataInterval

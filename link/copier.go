@@ -316,7 +316,7 @@ func (m *mirror) resetToLogEnd() error {
 func (c *copier) retryLater(m *mirror, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.As(err, &stoppedError{}) && !errors.As(m.err, &stoppedError{}) {
+	if isStopped(err) && !isStopped(m.err) {
 		c.Logger.Warn("mirror stopped", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
 	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, errComparing) &&

@@ -205,7 +205,7 @@ func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedSeq != c.confirmSeq
 	if m.err == nil {
 		p.State, p.Error = wire.LinkCopying, ""
-	} else if p.Error = summary(lines(m.err)); errors.As(m.err, &stoppedError{}) {
+	} else if p.Error = summary(lines(m.err)); isStopped(m.err) {
 		p.State = wire.LinkStopped
 	}
 }

@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -59,7 +58,7 @@ func (r *reloaded[T]) reload() <-chan struct{} {
 func (r *reloaded[T]) run(load func(*source, context.Context) (*T, error)) {
 	_ = r.u.with(func(ctx context.Context, s *source) error { // with reports the error
 		value, err := load(s, ctx)
-		if err == nil || errors.As(err, &stoppedError{}) {
+		if err == nil || isStopped(err) {
 			r.last.Store(&loaded[T]{value, s.opened.Peer})
 		}
 		return err

@@ -144,7 +144,7 @@ var errSourceUnreachable = errors.New("cannot check the source for late writes")
 // isGone reports whether an error may mean that the source is retired, unlike a failed authentication or TLS handshake.
 func isGone(err error) bool {
 	op, isNet := errors.AsType[*net.OpError](err)
-	return isNet && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &stoppedError{}) // see checkCluster
+	return isNet && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || isStopped(err) // see checkCluster
 }
 
 // checkUnlisted returns an error unless the source confirms that topics do not exist. Its list of all topics silently

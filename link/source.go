@@ -161,6 +161,11 @@ func (s *source) checkCluster(id string) error {
 // stoppedError is an error that persists until an operator acts. A mirror with such an error is reported as stopped.
 type stoppedError struct{ error }
 
+func isStopped(err error) bool {
+	_, stopped := errors.AsType[stoppedError](err)
+	return stopped
+}
+
 // denied returns an error that names the ACL that the link's user lacks. resource is in the syntax of `kafka-acls`.
 func (s *settings) denied(operation, resource string) error {
 	if s.usesIAM {

@@ -66,7 +66,7 @@ func (r remote) runVerification(ctx context.Context) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.As(err, &stoppedError{}) {
+	if isStopped(err) {
 		m.retryAt = c.now().Add(max(minVerifyBackoff, verifyBackoffFactor*c.now().Sub(began)))
 	} else if err == nil {
 		m.failures = 0
