@@ -101,6 +101,19 @@ func TestControllerPortIsNamed(t *testing.T) {
 func TestWrongAdvertisedAddressIsNamed(t *testing.T) {
 	inHome(t)
 	address := broker(t, unusedAddress)
+	// Without the topic, consume would fail for that reason if it ran before produce. A metadata request needs only the bootstrap server.
+	client, err := kgo.NewClient(kgo.SeedBrokers(address))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("orders")}}
+	req.AllowAutoTopicCreation = true
+	testwait.Until(t, "the topic has a leader", func() bool {
+		resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])
+		return err == nil && resp.Topics[0].ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
+	})
 	const cause = "broker 1 at its advertised address " + unusedAddress
 	var commands sync.WaitGroup
 	for _, command := range []string{"produce orders", "consume orders", "topic create payments", "group describe billing"} {
