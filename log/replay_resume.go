@@ -3,7 +3,7 @@ package log
 // How an interrupted rebuild resumes
 //
 // A rebuild applies WAL files and groups of sorted runs in one fixed order (replay_sorted.go). Each change of the index stores how far it
-// has come: a seal does so in stored.EngineState, and a batch of runs in indexkey.Rebuild. Each also stores the logs that it has changed. So after a
+// has come: a seal does so in stored.EngineState, and a batch of runs by SetRebuildProgress. Each also stores the logs that it has changed. So after a
 // crash the index holds a prefix of that order, and the logs are loaded from it as at any start.
 //
 // What the replay has read ahead is not in the index: the files that were about to be unlinked, the incarnations, and the tables of the
@@ -15,23 +15,20 @@ package log
 // that case (checkResumed).
 //
 // rebuildMarker exists throughout, so an earlier release discards the partial index. This one resumes only if the marker has
-// interruptedReason and the index has indexkey.Rebuild. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
+// interruptedReason and the index has that progress. A rebuild that accepts corruption neither resumes nor can be resumed: it finds the lost
 // offsets at its end, from claims that it keeps in memory (replay_holes.go). Nor can one that has provisional entries (replay_erased.go).
 
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/indexkey"
+	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -69,15 +66,7 @@ func (r *replay) computeDigest() error {
 	if !r.e.emptyIndex || !r.rebuild {
 		return nil
 	}
-	var b []byte
-	for _, id := range r.e.files.ids() {
-		b = binary.BigEndian.AppendUint32(b, id)
-	}
-	for _, id := range slices.SortedFunc(maps.Keys(r.incarnations), tp.Compare) {
-		b = binary.BigEndian.AppendUint64(indexkey.OfLog(b, indexkey.Meta, id), r.incarnations[id])
-	}
-	h := sha256.New()
-	h.Write(b)
+	h := index.NewRebuildDigest(r.e.files.ids(), r.incarnations)
 	dir := filepath.Join(r.e.dir, walDir)
 	names, err := r.e.fs.List(dir)
 	if err != nil {

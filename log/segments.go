@@ -2,7 +2,6 @@ package log
 
 import (
 	"errors"
-	"hash/fnv"
 	"io/fs"
 	"math"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/index"
-	"github.com/streambus/streambus/log/internal/indexkey"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -244,9 +242,7 @@ func (w *segmentWalk) jitter(age time.Duration) time.Duration {
 	if limit <= 0 {
 		return 0
 	}
-	h := fnv.New64a()
-	_, _ = h.Write(indexkey.OfOffset(nil, indexkey.Entry, w.l.id, w.segment.Base))
-	return time.Duration(h.Sum64()%uint64(limit)) * time.Millisecond
+	return time.Duration(w.segment.Hash(w.l.id)%uint64(limit)) * time.Millisecond
 }
 
 func (w *segmentWalk) add(last offset, bytes, maxTime int64) error {

@@ -37,10 +37,6 @@ var logPartImports = map[string][]string{
 	"index":   {"catalog", "stored", "diskio", "format", "indexkey", "varint", "producer", "iosched", "parity"},
 }
 
-// indexKeyHashes are the files of the engine that hash the bytes of an index key. They neither read nor write one, and their results
-// must stay the same across releases.
-var indexKeyHashes = []string{"log/segments.go", "log/replay_resume.go"}
-
 func TestEnginePartsImportOnlyLowerParts(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test || !within(s.pkg, "log") {
@@ -48,7 +44,7 @@ func TestEnginePartsImportOnlyLowerParts(t *testing.T) {
 		}
 		for _, im := range s.imports() {
 			to := strings.TrimPrefix(im, module+"/")
-			rawIndex := to == "internal/pebbledb" || (to == "log/internal/indexkey" && !slices.Contains(indexKeyHashes, s.path))
+			rawIndex := to == "internal/pebbledb" || to == "log/internal/indexkey"
 			if s.pkg == "log" && rawIndex {
 				t.Errorf("%s imports %s: add a typed operation to log/internal/index instead", s.path, to)
 			}

@@ -3,8 +3,12 @@ package index
 // The keys with which an interrupted rebuild resumes (replay_resume.go in package log).
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"hash"
+	"maps"
+	"slices"
 
 	"github.com/streambus/streambus/log/internal/indexkey"
 )
@@ -28,6 +32,21 @@ func (x *Index) RebuildProgress() (sourceWAL, file uint32, err error) {
 
 // digestKey has the place of a survey, because no file has the number 0.
 func digestKey() []byte { return indexkey.OfFile(indexkey.Rebuild, 0) }
+
+// NewRebuildDigest begins the hash for SetRebuildDigest with the files and the incarnations of the logs. A rebuild that another release
+// began resumes only if the hash is the same.
+func NewRebuildDigest(files []uint32, incarnations map[tp]uint64) hash.Hash {
+	var b []byte
+	for _, id := range files {
+		b = binary.BigEndian.AppendUint32(b, id)
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(incarnations), tp.Compare) {
+		b = binary.BigEndian.AppendUint64(indexkey.OfLog(b, indexkey.Meta, id), incarnations[id])
+	}
+	h := sha256.New()
+	h.Write(b)
+	return h
+}
 
 // SetRebuildDigest stores the hash of the files from which the rebuild reads.
 func (b *Batch) SetRebuildDigest(digest []byte) { b.set(digestKey(), digest) }

@@ -2,7 +2,10 @@ package stored
 
 import (
 	"encoding/binary"
+	"hash/fnv"
 	"math"
+
+	"github.com/streambus/streambus/log/internal/indexkey"
 )
 
 // Segment is a part of a log that Kafka would store in one segment file.
@@ -11,6 +14,14 @@ type Segment struct {
 	Bytes   int64  // of all its batches, 0: there is no segment yet
 	First   int64  // the first batch's time, see WrittenAt
 	MaxTime int64  // the largest time of its batches
+}
+
+// Hash identifies a segment of a log by its base offset. It must not change between releases, because segment.jitter.ms derives the
+// boundaries of segments from it.
+func (s *Segment) Hash(log tp) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write(indexkey.OfOffset(nil, indexkey.Entry, log, s.Base))
+	return h.Sum64()
 }
 
 // WrittenAt encodes the write time of records without a timestamp, for use in every field called MaxTime. Kafka uses
