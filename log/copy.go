@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	// maxSorted is the maximum size of a sorted file. Positions in it have 32 bits.
-	maxSorted = 3 << 30
 	// recentWindowBytes is the window for sources that are in memory. It fits into the processor's cache.
 	recentWindowBytes = 1 << 20
 	// A job with a rate limit pauses once it has processed burstBytes, and they are worth minPause.

@@ -28,6 +28,8 @@ import (
 const (
 	// maxReadGap is the largest gap between two frames that is read over instead of starting another read.
 	maxReadGap = 32 << 10
+	// maxReadBytes is the largest read that spans several frames.
+	maxReadBytes = 1 << 20
 	// Gaps below freeReadGap are sync marks or padding, and are too small for a batch. No other window reads them.
 	freeReadGap = 128
 	// A job's budget for reading other gaps is initialGapBudget plus one byte for each bytesPerGapByte bytes of its frames.
@@ -153,7 +155,7 @@ func (w *readWindow) nextRead(locations []frameLocation, gapLimit position) fram
 	r := frameRead{begin: locations[0].at, end: locations[0].at}
 	for i, p := range locations {
 		end := w.end(p)
-		if i > 0 && (p.at >= r.end+gapLimit || end > r.begin+scanWindow) {
+		if i > 0 && (p.at >= r.end+gapLimit || end > r.begin+maxReadBytes) {
 			break
 		}
 		r.locations = locations[:i+1]

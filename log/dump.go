@@ -1,7 +1,6 @@
 package log
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -79,7 +78,7 @@ type WALDamage struct {
 // returns at most limit frames (0: all). The directory may be in use, and the file may be a copy outside its directory.
 // Corruption is part of the dump; an error means that the file could not be read.
 func DumpWAL(fs env.FS, path string, from int64, limit int) (*WALDump, error) {
-	if _, _, ok := parseFileName(filepath.Base(path)); !ok {
+	if _, _, ok := format.ParseName(filepath.Base(path)); !ok {
 		return nil, fmt.Errorf("%s is not a log data file: expected its original name, ten digits followed by .wal or .sorted", path)
 	}
 	directory, err := directoryOf(fs, path)
@@ -150,13 +149,6 @@ func (d *WALDump) read(s *scanner, off int64, limit int) error {
 		off = next
 	}
 	return nil
-}
-
-// empty reports whether the file has zeros from off to the end of that block, which marks its end if no frame follows.
-// In a recycled file, stale bytes may follow from the next block on.
-func (s *scanner) empty(off int64) (bool, error) {
-	b, err := s.bytes(off, int(min(env.BlockSize-off%env.BlockSize, s.size-off)))
-	return err == nil && bytes.Equal(b, zeros[:len(b)]), err
 }
 
 func dumpFrame(h *format.FrameHeader, payload []byte, off int64) (WALFrame, error) {

@@ -256,7 +256,7 @@ func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
 	var punched, remnants erasedRanges
 	resumes := last.Listed == x.old.bytes() // the last erasure was complete, and the index has not been rebuilt since
 	if resumes {
-		punched = x.old.largeHoles(block)
+		punched = largeHoles(x.old, block)
 	}
 	switch {
 	case x.clearsRemnants && resumes && !last.HasRemnants:
@@ -300,7 +300,7 @@ func (x *erasure) holesIn(ranges erasedRanges, block int64) erasedRanges {
 	if x.smallHoles {
 		return ranges.wholeBlocks(block)
 	}
-	return ranges.largeHoles(block)
+	return largeHoles(ranges, block)
 }
 
 // isWorthwhile reports whether to erase a file in which that frees the given bytes. If most dead bytes would stay, the file is going to be

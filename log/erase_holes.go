@@ -21,9 +21,9 @@ const (
 )
 
 // largeHoles returns the holes that may be punched into the ranges.
-func (x erasedRanges) largeHoles(block int64) erasedRanges {
+func largeHoles(ranges erasedRanges, block int64) erasedRanges {
 	minBytes := minHoleBlocks * min(block, env.BlockSize)
-	return slices.DeleteFunc(x.wholeBlocks(block), func(r erasedRange) bool { return r.end-r.begin < minBytes })
+	return slices.DeleteFunc(ranges.wholeBlocks(block), func(r erasedRange) bool { return r.end-r.begin < minBytes })
 }
 
 // fileEraser changes ranges that no Read refers to. It skips those whose pages a socket still has.

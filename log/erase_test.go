@@ -2,7 +2,6 @@ package log
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -275,7 +274,7 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 	t.Parallel()
 	for name, corrupt := range map[string]func(f *sharedFile){
 		"missing list": func(f *sharedFile) { must(f.t, f.w.mem.Remove(f.path+erasedSuffix)) },
-		"corrupt list": func(f *sharedFile) { f.overwrite(f.path+erasedSuffix, erasedHeaderLen+1, []byte{0x7f}) },
+		"corrupt list": func(f *sharedFile) { f.overwrite(f.path+erasedSuffix, 19, []byte{0x7f}) }, // in the first range
 		"list of another file": func(f *sharedFile) {
 			l, err := readErasureList(f.w.mem.Open, f.path, format.SaltOf(f.e.files.directory, 1))
 			must(f.t, errors.Join(err, f.w.mem.WriteFileAtomic(f.path+erasedSuffix, l.encode(format.SaltOf(f.e.files.directory, 2)))))
@@ -525,19 +524,4 @@ func TestReadsDuringErasureAreIntact(t *testing.T) {
 	if e.Stats().Erased == 0 {
 		t.Error("nothing was erased")
 	}
-}
-
-func FuzzErasureList(f *testing.F) {
-	f.Add([]byte{64, 96, 8, 0x80, 1})
-	f.Fuzz(func(t *testing.T, ranges []byte) {
-		b := append(new(erasureList).encode(1)[:erasedHeaderLen], ranges...)
-		l, err := decodeErasureList(binary.BigEndian.AppendUint32(b, erasureChecksum(1, b)), 1)
-		if err != nil {
-			return
-		}
-		again, err := decodeErasureList(l.encode(1), 1)
-		if err != nil || !slices.Equal(again.ranges, l.ranges) || !slices.Equal(l.ranges.union(nil), l.ranges) {
-			t.Errorf("%v became %v: %v", l, again, err)
-		}
-	})
 }

@@ -30,7 +30,7 @@ func (t *fileTable) removeAroundReads(f *file) error {
 		pinned, busy := f.excludeReaders(all, 0)
 		if unsupported == nil && busy == nil {
 			w := fileEraser{file: f, handle: h, runner: t.background.removal, usable: t.background.e.usable}
-			_ = w.apply(all.minus(pinned).largeHoles(block), w.punch) // the last reference frees whatever is left
+			_ = w.apply(largeHoles(all.minus(pinned), block), w.punch) // the last reference frees whatever is left
 		}
 	})
 }

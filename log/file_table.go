@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,16 +99,6 @@ type fileTable struct {
 const maxRetries = 10
 
 func fileName(id uint32) string { return format.FileWAL.Name(id) }
-
-func parseFileName(name string) (id uint32, kind format.FileKind, ok bool) {
-	for _, kind = range []format.FileKind{format.FileWAL, format.FileSorted} {
-		if base, is := strings.CutSuffix(name, kind.Suffix()); is && len(base) == 10 {
-			n, err := strconv.ParseUint(base, 10, 32)
-			return uint32(n), kind, err == nil
-		}
-	}
-	return 0, format.FileWAL, false
-}
 
 func newFileTable(f env.FS, dir string, directory [16]byte) *fileTable {
 	return &fileTable{fs: f, dir: dir, directory: directory, byID: map[uint32]*file{}, maxOpen: minOpenFiles}
@@ -398,7 +386,7 @@ func listFiles(f env.FS, dir string, kind format.FileKind) ([]uint32, error) {
 	}
 	var ids []uint32
 	for _, name := range names {
-		if id, k, ok := parseFileName(name); ok && k == kind {
+		if id, k, ok := format.ParseName(name); ok && k == kind {
 			ids = append(ids, id)
 		}
 	}

@@ -186,9 +186,10 @@ func copySegment(f env.FS, from, to string, length int64) (err error) {
 		return err
 	}
 	defer closeInto(out, &err)
-	buf := make([]byte, min(length, scanWindow))
+	const pieceBytes = 1 << 20
+	buf := make([]byte, min(length, pieceBytes))
 	for pos := int64(0); pos < length; pos += int64(len(buf)) {
-		buf = buf[:min(length-pos, scanWindow)]
+		buf = buf[:min(length-pos, pieceBytes)]
 		if err := diskio.ReadFull(in, buf, pos); err != nil {
 			return fmt.Errorf("read %s at %d: %w", from, pos, err)
 		}

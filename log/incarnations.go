@@ -74,9 +74,9 @@ func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Con
 		return false, err
 	}
 	defer s.close()
-	if s.surveyed != nil {
+	if len(r.surveyed[s.id]) > 0 {
 		s.sparse = true
-		for _, off := range s.surveyed {
+		for _, off := range r.surveyed[s.id] {
 			h, payload, err := s.frame(int64(off))
 			if diskio.IsIO(err) {
 				return false, fmt.Errorf("read %s at %d again: %w", s.path, off, err)

@@ -72,6 +72,8 @@ type replay struct {
 	chain []*scanner       // the unsealed files of the WAL, in order; all scanners are suspended
 	torn  []*scanner       // files newer than the chain, without an intact first frame
 	ends  map[uint32]int64 // the end of each listed file
+	// surveyed has the offsets of the frames that controls needs, by file. controls reads the whole of a file that has none.
+	surveyed map[uint32][]uint32
 
 	durable          position // D, according to the frames read so far
 	end              position // end of the last frame that was applied
@@ -697,7 +699,7 @@ func (r *replay) reportCorruption() error {
 	var corruption []*CorruptionError
 	var errs []error
 	for _, d := range r.invalid {
-		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == format.FileWAL && positionOf(d) >= r.durable {
+		if _, kind, _ := format.ParseName(filepath.Base(d.File)); kind == format.FileWAL && positionOf(d) >= r.durable {
 			continue // a torn tail; sorted files have none, because they are durable before the WAL names them
 		}
 		if r.e.opts.Events.Corruption != nil {
@@ -714,7 +716,7 @@ func (r *replay) reportCorruption() error {
 }
 
 func positionOf(d *CorruptionError) position {
-	id, _, _ := parseFileName(filepath.Base(d.File))
+	id, _, _ := format.ParseName(filepath.Base(d.File))
 	return format.At(id, d.Position)
 }
 

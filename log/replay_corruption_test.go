@@ -130,7 +130,7 @@ func TestVerifyDoesNotTakeAReadErrorForATornTail(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		l := mustLog(t, w.open(largeWALFiles), topic(1, 0))
-		appendDurably(t, l, 2*headWindow)
+		appendDurably(t, l, 128<<10) // more than the first read of a scanner
 		w = w.crashed(false)
 		for nth := 1; ; nth++ {
 			failed := failNthRead(w, nth)

@@ -83,7 +83,7 @@ func (r *replay) visitIntact(s *scanner, each func(h *format.FrameHeader, payloa
 	return true
 }
 
-// survey sets scanner.surveyed for the intact files of the chain, and stores it for a resumed rebuild. It does not store that of the
+// survey sets replay.surveyed for the intact files of the chain, and stores it for a resumed rebuild. It does not store that of the
 // newest file, where later corruption would pass for a torn tail.
 func (r *replay) survey() error {
 	rest, err := r.loadSurveys()
@@ -110,10 +110,11 @@ func (r *replay) survey() error {
 		if err := r.progress.interrupted(); err != nil {
 			return err
 		}
-		s.surveyed = files.next()
+		offsets := files.next()
+		r.surveyed[s.id] = offsets
 		r.countFile()
-		if s.surveyed != nil && s != r.chain[len(r.chain)-1] {
-			b.SetSurvey(s.id, r.validEnd(s), s.surveyed)
+		if offsets != nil && s != r.chain[len(r.chain)-1] {
+			b.SetSurvey(s.id, r.validEnd(s), offsets)
 			surveys++
 		}
 		if surveys < surveysPerChange {

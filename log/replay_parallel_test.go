@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 // bulkWithUnlinkedFile fills several files of 4 MiB, and unlinks one before them, so that a rebuild must read ahead.
@@ -42,7 +43,7 @@ func TestRebuildReadsFilesInParallelAndAtMostTwice(t *testing.T) {
 		var mu sync.Mutex
 		reads, resume := map[string]int{}, make(chan struct{})
 		w.fault.Set(env.FaultHooks{ReadAt: func(name string, off int64) error {
-			if _, _, ok := parseFileName(filepath.Base(name)); ok && off >= 3<<20 { // one read of each pass begins there
+			if _, _, ok := format.ParseName(filepath.Base(name)); ok && off >= 3<<20 { // one read of each pass begins there
 				mu.Lock()
 				reads[name]++
 				mu.Unlock()

@@ -126,8 +126,9 @@ func (r *replay) skipSealed() []*scanner {
 	return rest
 }
 
-// loadSurveys sets scanner.surveyed for the files that an earlier attempt has surveyed, and returns the others.
+// loadSurveys sets replay.surveyed for the files that an earlier attempt has surveyed, and returns the others.
 func (r *replay) loadSurveys() (rest []*scanner, err error) {
+	r.surveyed = map[uint32][]uint32{}
 	for _, s := range r.chain {
 		survey, err := r.e.index.Survey(s.id)
 		if err != nil {
@@ -139,7 +140,7 @@ func (r *replay) loadSurveys() (rest []*scanner, err error) {
 			rest = append(rest, s)
 			continue
 		}
-		s.surveyed = append(s.surveyed, survey.Positions...)
+		r.surveyed[s.id] = survey.Positions
 	}
 	return rest, nil
 }

@@ -58,7 +58,7 @@ func (u *unreadableBlocks) add(b fileBlock) {
 		u.blocks = map[fileBlock]bool{}
 	}
 	u.blocks[b] = true
-	id, kind, ok := parseFileName(filepath.Base(b.path))
+	id, kind, ok := format.ParseName(filepath.Base(b.path))
 	if ok && kind == format.FileWAL {
 		u.walEnd = max(u.walEnd, format.At(id, b.off+env.BlockSize))
 	}

@@ -39,7 +39,6 @@ type scanner struct {
 	sorted   []format.FileEnd // the valid sorted files, which the first frame of a WAL file lists
 	table    []sortedRun      // the table in the first frame of a sorted file
 	firstEnd int64            // where the first frame ends
-	surveyed []uint32         // offsets of the frames that replay.controls needs; nil: it must read the whole file
 	// erased is the file's erasure list. It is empty if the list is invalid, and erasedErr then holds the cause.
 	erased      erasureList
 	erasedErr   error
@@ -53,7 +52,7 @@ type scanner struct {
 // openScanner opens a file and reads its header and its first frame. open is env.FS.Open or OpenDisk. An invalid header
 // or frame is not returned as an error, but recorded in the scanner.
 func openScanner(open func(string) (env.File, error), path string, directory [16]byte) (*scanner, error) {
-	id, kind, ok := parseFileName(filepath.Base(path))
+	id, kind, ok := format.ParseName(filepath.Base(path))
 	if !ok {
 		return nil, fmt.Errorf("%s is not a WAL file or a sorted file", path)
 	}
@@ -67,7 +66,7 @@ func openScanner(open func(string) (env.File, error), path string, directory [16
 		return nil, errors.Join(err, h.Close())
 	}
 	s.firstErr = s.readFirst()
-	if errors.Is(s.firstErr, ErrNewerFormat) || diskio.IsIO(s.firstErr) {
+	if errors.Is(s.firstErr, format.ErrNewerFormat) || diskio.IsIO(s.firstErr) {
 		return nil, errors.Join(fmt.Errorf("%s: %w", s.path, s.firstErr), h.Close())
 	}
 	if err := s.readErasures(); err != nil {
@@ -79,7 +78,7 @@ func openScanner(open func(string) (env.File, error), path string, directory [16
 func (s *scanner) readErasures() (err error) {
 	s.erased, err = readErasureList(s.open, s.path, s.salt)
 	s.hasErasures = len(s.erased.ranges) > 0
-	if errors.Is(err, ErrCorrupt) {
+	if errors.Is(err, format.ErrCorrupt) {
 		s.erasedErr, err = err, nil
 	}
 	return err
@@ -109,7 +108,7 @@ func (s *scanner) readFirst() error {
 		return err
 	}
 	s.headerErr = s.header.Decode(s.kind, b)
-	if errors.Is(s.headerErr, ErrNewerFormat) {
+	if errors.Is(s.headerErr, format.ErrNewerFormat) {
 		return s.headerErr
 	}
 	if s.headerErr == nil && s.header.ID != s.id {
@@ -201,7 +200,7 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[off-s.at:][:n], nil
 }
 
-// format.FrameHeader reads the header at off. It does not verify the frame's checksum.
+// frameHeader reads the header at off. It does not verify the frame's checksum.
 func (s *scanner) frameHeader(off int64) (h format.FrameHeader, err error) {
 	raw, err := s.bytes(off, format.FrameHeaderLen)
 	if err == nil {
@@ -301,4 +300,11 @@ func (s *scanner) corruptionAt(off int64, cause error) *CorruptionError {
 		c.Known, c.Log, c.First, c.Last = true, h.Log, h.First, h.Last
 	}
 	return c
+}
+
+// empty reports whether the file has zeros from off to the end of that block, which marks its end if no frame follows.
+// In a recycled file, stale bytes may follow from the next block on.
+func (s *scanner) empty(off int64) (bool, error) {
+	b, err := s.bytes(off, int(min(env.BlockSize-off%env.BlockSize, s.size-off)))
+	return err == nil && len(bytes.TrimLeft(b, "\x00")) == 0, err
 }

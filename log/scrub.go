@@ -295,7 +295,7 @@ func (s *scrubber) noteCorruption(c *CorruptionError, end int64) {
 	if l == nil {
 		return // the log was deleted since
 	}
-	id, _, _ := parseFileName(filepath.Base(c.File))
+	id, _, _ := format.ParseName(filepath.Base(c.File))
 	live := false
 	for next := c.First; next <= c.Last; {
 		e, ok, err := findLogEntry(next, l)

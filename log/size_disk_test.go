@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
 const (
@@ -120,7 +121,7 @@ func (d *sizedDisk) countOpen(n int) {
 
 // lookUp returns the layout's file with a name, or nil, and counts its inode.
 func (d *sizedDisk) lookUp(name string) *sizedFile {
-	id, _, ok := parseFileName(filepath.Base(name))
+	id, _, ok := format.ParseName(filepath.Base(name))
 	files := d.layout.files
 	i, found := sort.Find(len(files), func(i int) int { return int(id) - int(files[i].ID) })
 	if !ok || !found {

@@ -178,12 +178,12 @@ func (y *sizedLayout) install(t testing.TB, generated, dir string, filled bool) 
 		must(t, err)
 		return os.WriteFile(to, b, 0o600)
 	}))
-	buf := make([]byte, scanWindow)
+	buf := make([]byte, maxReadBytes)
 	for _, f := range y.files {
 		h, err := os.Create(filepath.Join(dir, walDir, f.Name()))
 		must(t, err)
-		for pos := int64(0); filled && pos < f.End; pos += scanWindow {
-			piece := buf[:min(scanWindow, f.End-pos)]
+		for pos := int64(0); filled && pos < f.End; pos += maxReadBytes {
+			piece := buf[:min(maxReadBytes, f.End-pos)]
 			y.read(piece, pos, f)
 			_, err := h.Write(piece)
 			must(t, err)

@@ -321,7 +321,7 @@ func (y *sizedLayout) trailer(f *sizedFile) []byte {
 		run := &sorted.entries[len(sorted.entries)-1]
 		*run = append(*run, y.entry(f, frame))
 	}
-	return y.controlFrame(format.At(f.ID, f.End), 0, sorted.encodeTrailer())
+	return y.controlFrame(format.At(f.ID, f.End), 0, encodeTrailer(sorted.table, sorted.entries))
 }
 
 // appendFileList appends the first records of the WAL file that follows some files.

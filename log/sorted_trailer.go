@@ -13,13 +13,13 @@ import (
 	"github.com/streambus/streambus/log/internal/varint"
 )
 
-// encodeTrailer returns the payload of the trailer's frame.
-func (f *sortedFile) encodeTrailer() []byte {
+// encodeTrailer returns the payload of the trailer's frame. runs[i] has the entries of table[i].
+func encodeTrailer(table []sortedRun, runs [][]stored.Entry) []byte {
 	var b []byte
 	maxTime := int64(0)
-	for i, entries := range f.entries {
+	for i, entries := range runs {
 		b = binary.AppendUvarint(b, uint64(len(entries)))
-		next := f.table[i].first
+		next := table[i].first
 		for _, e := range entries {
 			b = binary.AppendUvarint(b, uint64(e.Length))
 			b = binary.AppendUvarint(b, uint64(e.Base-next))
@@ -31,8 +31,8 @@ func (f *sortedFile) encodeTrailer() []byte {
 		}
 	}
 	b = format.AppendControl(nil, format.CtlFrames, tp{}, b)
-	for i := range f.table {
-		b = f.table[i].append(b)
+	for i := range table {
+		b = table[i].append(b)
 	}
 	return b
 }
@@ -90,26 +90,6 @@ func (s *scanner) readTrailer(end int64) ([][]stored.Entry, error) {
 		return nil, nil
 	}
 	return s.decodeTrailer(frames, end), nil
-}
-
-// narrowHoles limits the holes that readFrames has found to the offsets of the corrupt frames, if the trailer has those.
-func (f *sortedFile) narrowHoles(s *scanner) error {
-	listed, err := s.readTrailer(f.end)
-	if listed == nil {
-		return err
-	}
-	f.holes = nil
-	for i, entries := range listed {
-		intact := f.entries[i]
-		for _, e := range entries {
-			if len(intact) > 0 && intact[0].Pos == e.Pos {
-				intact = intact[1:]
-				continue
-			}
-			f.holes = append(f.holes, logHole{f.table[i].log, stored.Hole{First: e.Base, Last: e.Last, File: f.id, Pos: int64(e.Pos) - format.FrameHeaderLen}})
-		}
-	}
-	return nil
 }
 
 // decodeTrailer returns nil unless the frames agree with the table, and fill the file up to end.

@@ -138,7 +138,7 @@ func (w *sortedWriter) closeFrame() error {
 // finish writes the trailer, and makes the file and its directory entry durable.
 func (w *sortedWriter) finish() (*sortedFile, error) {
 	w.out.end = w.size()
-	err := w.addControlFrame(w.out.encodeTrailer())
+	err := w.addControlFrame(encodeTrailer(w.out.table, w.out.entries))
 	if err == nil {
 		err = w.output.finish()
 	}

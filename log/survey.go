@@ -93,7 +93,7 @@ func (s *survey) examine(f *catalog.File) (filled, scattered bool, err error) {
 			return false, false, err // the scrubber has such a file rewritten
 		}
 		filled = f.Erasure.Freed-holes >= s.e.opts.CompactDeadBytes
-		smallHoles := min(holes, list.ranges.bytes()) - list.ranges.largeHoles(env.BlockSize).bytes()
+		smallHoles := min(holes, list.ranges.bytes()) - largeHoles(list.ranges, env.BlockSize).bytes()
 		scattered = scattered || smallHoles*catalog.MaxCopyPerFreed >= f.Live
 	}
 	s.extents += layout.Extents

@@ -56,7 +56,10 @@ func Verify(f env.FS, dir string) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	v := &verifier{fs: f, dir: dir, frames: map[position]verified{}, claims: map[tp]sortedClaims{}, gaps: map[tp]*gapFinder{}}
+	v := &verifier{
+		fs: f, dir: dir, frames: map[position]verified{}, claims: map[tp]sortedClaims{}, gaps: map[tp]*gapFinder{},
+		blank: map[*CorruptionError]bool{},
+	}
 	err = v.run()
 	return v.report, errors.Join(err, lock.Close())
 }
@@ -79,6 +82,8 @@ type verifier struct {
 	holes      map[tp][]stored.Hole // nil until a gapFinder needs them
 	// skippedFrames is Directory.LostRecords.
 	skippedFrames bool
+	// blank has the invalid frames that are only the zeros after a file's last frame.
+	blank map[*CorruptionError]bool
 	// open is the file that was read last for the digests.
 	open     env.File
 	openFile uint32
@@ -285,7 +290,7 @@ func (v *verifier) files(ids []uint32) error {
 	for _, c := range open {
 		if positionOf(c) < durable {
 			v.problem(c)
-		} else if v.report.Torn == "" && !c.blank {
+		} else if v.report.Torn == "" && !v.blank[c] {
 			v.report.Torn = fmt.Sprintf("%s at %d", c.File, c.Position)
 		}
 	}
@@ -385,7 +390,7 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 			if len(bad) < maxReportedCorruptions {
 				c := s.corruptionAt(off, err)
 				if next >= limit {
-					c.blank, _ = s.empty(off)
+					v.blank[c], _ = s.empty(off)
 				}
 				bad = append(bad, c)
 			}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"strconv"
+	"strings"
 )
 
 // FileKind is the kind of a data file.
@@ -21,6 +23,17 @@ func (k FileKind) Suffix() string {
 }
 
 func (k FileKind) Name(id uint32) string { return fmt.Sprintf("%010d%s", id, k.Suffix()) }
+
+// ParseName is the inverse of Name for WAL files and sorted files.
+func ParseName(name string) (id uint32, kind FileKind, ok bool) {
+	for _, kind = range []FileKind{FileWAL, FileSorted} {
+		if base, is := strings.CutSuffix(name, kind.Suffix()); is && len(base) == 10 {
+			n, err := strconv.ParseUint(base, 10, 32)
+			return uint32(n), kind, err == nil
+		}
+	}
+	return 0, FileWAL, false
+}
 
 // FileHeader is at the start of every WAL file and sorted file. See log/docs/format/wal.md.
 type FileHeader struct {
