@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/compaction"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -127,7 +128,7 @@ func (j *job) keys(d *dirtyPart) (m *compaction.Map, end offset, err error) {
 			return nil, 0, err
 		}
 		aborted := abortedLoader{l: d.l, bound: d.bound}
-		all := copyTask{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, skipBelow: d.start}
+		all := copyTask{SortedRun: datafile.SortedRun{Log: d.l.id, First: d.from, Last: d.bound - 1}, skipBelow: d.start}
 		for i := range d.runs {
 			all.sources = append(all.sources, &source{Run: d.runs[i]})
 		}
@@ -173,7 +174,7 @@ func (d *dirtyPart) copyTasks(end offset, filter func(kafkaproto.Batch) (kafkapr
 		n := len(tasks)
 		if n == 0 || tasks[n-1].bytes+r.Bytes > d.l.e.opts.SortedFileBytes {
 			tasks = append(tasks, copyTask{
-				sortedRun: sortedRun{log: d.l.id, incarnation: d.incarnation, first: next},
+				SortedRun: datafile.SortedRun{Log: d.l.id, Incarnation: d.incarnation, First: next},
 				class:     d.cfg.class(), filter: filter, cancelled: d.cancelled, skipBelow: d.start,
 			})
 			n++
@@ -184,9 +185,9 @@ func (d *dirtyPart) copyTasks(end offset, filter func(kafkaproto.Batch) (kafkapr
 		next = r.Last + 1
 		if end <= r.Last {
 			rest := *last
-			rest.first, rest.Cleaned, rest.bytes, rest.sameFile = end, r.Cleaned, 0, true
+			rest.First, rest.Cleaned, rest.bytes, rest.sameFile = end, r.Cleaned, 0, true
 			rest.sources = last.sources[len(last.sources)-1:]
-			last.last = end - 1
+			last.Last = end - 1
 			tasks = append(tasks, rest)
 			break
 		}

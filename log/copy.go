@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -175,13 +176,13 @@ func nextFile(tasks []copyTask, maxBytes int64) (n int, bytes int64) {
 // file's claim to them ends when it is reclaimed, and an index rebuild could then restore the removed records from an
 // old WAL file.
 func (m *copyTask) claimRemoved(previous *sortedFile) {
-	m.skipBelow = max(m.skipBelow, m.first)
-	for i := len(previous.table) - 1; i >= 0 && previous.table[i].log == m.log; i-- {
+	m.skipBelow = max(m.skipBelow, m.First)
+	for i := len(previous.table) - 1; i >= 0 && previous.table[i].Log == m.Log; i-- {
 		if entries := previous.entries[i]; len(entries) > 0 {
-			m.first = entries[len(entries)-1].Last + 1
+			m.First = entries[len(entries)-1].Last + 1
 			return
 		}
-		m.first = previous.table[i].first
+		m.First = previous.table[i].First
 	}
 }
 
@@ -189,7 +190,7 @@ func (m *copyTask) claimRemoved(previous *sortedFile) {
 // its offsets. That file is then not installed, because it would have to be kept for as long as any older file
 // (sealer.removable).
 func (m *copyTask) absorb(previous *sortedFile) bool {
-	if previous.bytes() > 0 || previous.table[0].log != m.log {
+	if previous.bytes() > 0 || previous.table[0].Log != m.Log {
 		return false
 	}
 	var sources []*source
@@ -206,9 +207,9 @@ func (j *job) write(tasks []copyTask, bytes int64) (*sortedFile, error) {
 		return nil, err
 	}
 	defer j.e.disk.release(bytes)
-	table := make([]sortedRun, len(tasks))
+	table := make([]datafile.SortedRun, len(tasks))
 	for i := range tasks {
-		table[i] = tasks[i].sortedRun
+		table[i] = tasks[i].SortedRun
 	}
 	w, err := createSorted(j, table, j.spaceClass(tasks[0].class), !j.e.rewrite.cache.keeps(j.kind, tasks, bytes))
 	if w == nil {
@@ -238,10 +239,10 @@ func (j *job) fill(w *sortedWriter, tasks []copyTask) error {
 		}
 		if m.filter != nil {
 			if b, err = m.filter(b); err != nil || len(b) == 0 {
-				return j.e.rewrite.faults.noteCorrupt(m.log, err)
+				return j.e.rewrite.faults.noteCorrupt(m.Log, err)
 			}
 		}
-		if w.size() > maxSorted {
+		if w.size() > datafile.MaxSortedBytes {
 			return fmt.Errorf("%s is too large", w.out.file.path)
 		}
 		m.kept += int64(len(b))

@@ -66,10 +66,10 @@ func (s *sealer) checkCopies(files []*sortedFile) error {
 				return errStop
 			}
 			if written := payloadBytes(f.entries[i]); written != m.kept {
-				return fmt.Errorf("%w: %s has %d of %d bytes of log %s", errIncompleteCopy, f.file.path, written, m.kept, m.log)
+				return fmt.Errorf("%w: %s has %d of %d bytes of log %s", errIncompleteCopy, f.file.path, written, m.kept, m.Log)
 			}
-			if len(copies) == 0 || copies[len(copies)-1].log != m.log {
-				copies = append(copies, &logCopy{log: m.log})
+			if len(copies) == 0 || copies[len(copies)-1].log != m.Log {
+				copies = append(copies, &logCopy{log: m.Log})
 			}
 			copies[len(copies)-1].add(m)
 		}
@@ -129,7 +129,7 @@ func (c *logCopy) check(e *Engine) error {
 func (c *logCopy) currentRuns(x *index.Index) (map[*source]stored.Run, error) {
 	current := map[*source]stored.Run{}
 	for _, m := range c.tasks {
-		err := x.Runs(c.log, m.first, m.last+1, func(r *stored.Run) (bool, error) {
+		err := x.Runs(c.log, m.First, m.Last+1, func(r *stored.Run) (bool, error) {
 			s := findSource(c.sources, r.File, r.Base, r.Last)
 			if s == nil && r.SourceWAL > m.SourceWAL {
 				return true, nil // written after a truncation; the commit keeps it

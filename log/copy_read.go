@@ -53,19 +53,19 @@ func (j *job) read(tasks []copyTask, each batchFunc) error {
 	}
 	for i := range tasks {
 		m := &tasks[i]
-		from := max(m.first, m.skipBelow)
+		from := max(m.First, m.skipBelow)
 		if j.kind != catalog.JobClean { // the cleaner has set it
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
-			start, err := j.e.index.LogStart(m.log)
+			start, err := j.e.index.LogStart(m.Log)
 			if err != nil {
 				return j.e.handleIndexError(err)
 			}
 			m.skipBelow = start
-			from = m.first
+			from = m.First
 		}
 		var failed error
-		err := j.e.index.Entries(m.log, from, m.last+1, func(e *stored.Entry) (bool, error) {
+		err := j.e.index.Entries(m.Log, from, m.Last+1, func(e *stored.Entry) (bool, error) {
 			failed = j.addEntry(m, e, each)
 			if len(w.frames)%index.EntriesPerYield == 0 {
 				j.worker.Yield()
@@ -89,7 +89,7 @@ func (j *job) addEntry(m *copyTask, e *stored.Entry, each batchFunc) error {
 	w := &j.window
 	s := m.sourceOf(e)
 	if s == nil {
-		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.Base, e.Last, e.File)
+		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.Log, e.Base, e.Last, e.File)
 	}
 	if e.Last < m.skipBelow { // a large deletion has left the entry (internal/index/removal.go)
 		s.handled += int64(e.Length)
@@ -130,7 +130,7 @@ func (j *job) flush(each batchFunc) error {
 			continue // the file was unlinked since the lookup; checkCopies confirms that its records are dead
 		}
 		if err != nil {
-			return j.e.rewrite.faults.noteUnreadable(f.task.log, f.File, err)
+			return j.e.rewrite.faults.noteUnreadable(f.task.Log, f.File, err)
 		}
 		if h.MaxTime, err = j.e.files.resolveTime(f.File, h.MaxTime); err != nil {
 			h.MaxTime = stored.WrittenAt(j.e.env.Clock.Now().UnixMilli()) // later than the true time, so nothing expires too early
@@ -185,7 +185,7 @@ func (m *copyTask) eachBatch(ent *stored.Entry, payload []byte, h *format.FrameH
 			return err
 		}
 		rest = tail
-		if b.BaseOffset() < max(ent.Base, m.first) || b.LastOffset() > ent.Last || b.BaseOffset() > m.last {
+		if b.BaseOffset() < max(ent.Base, m.First) || b.LastOffset() > ent.Last || b.BaseOffset() > m.Last {
 			continue // truncated, or part of another task
 		}
 		if b.LastOffset() < m.skipBelow {

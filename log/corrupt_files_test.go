@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -64,10 +65,10 @@ func servedBatches(t *testing.T, e *Engine) (served map[tp][]modelBatch, holes [
 
 // framesOf returns the data frames of a file.
 func framesOf(t *testing.T, w *world, e *Engine, f catalog.File) (frames []format.FrameHeader) {
-	s, err := openScanner(w.mem.Open, e.filePath(f.Kind, f.ID), e.files.directory)
+	s, err := datafile.Open(w.mem.Open, e.filePath(f.Kind, f.ID), e.files.directory)
 	must(t, err)
-	defer s.close()
-	must(t, s.eachIntact(format.FileHeaderLen, f.End, func(h *format.FrameHeader, _ []byte) error {
+	defer s.Close()
+	must(t, s.EachIntact(format.FileHeaderLen, f.End, func(h *format.FrameHeader, _ []byte) error {
 		if h.Kind == format.FrameData {
 			frames = append(frames, *h)
 		}
@@ -265,7 +266,7 @@ func TestScrubberHasCorruptWALFilesReplaced(t *testing.T) {
 				flipBit(f.w, f.path, 8*pos)
 			} else {
 				mustRewrite(t, f.e)
-				flipBit(f.w, f.path+erasedSuffix, 100)
+				flipBit(f.w, f.path+datafile.ErasedSuffix, 100)
 			}
 			mustReplace(t, part, f.w, f.e, fileName(1))
 		}
@@ -374,7 +375,7 @@ func TestRebuildWithACorruptErasureListOfASortedFile(t *testing.T) {
 		testwait.Bubble(t, func(t *testing.T) {
 			w, want := randomDirectory(t, seed)
 			for name := range copyDir(w, walDir) {
-				if !strings.HasSuffix(name, format.FileSorted.Suffix()+erasedSuffix) {
+				if !strings.HasSuffix(name, format.FileSorted.Suffix()+datafile.ErasedSuffix) {
 					continue
 				}
 				lists++

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -12,17 +13,17 @@ func describeWAL(w *world) (out []string) {
 	dir := filepath.Join(testDir, walDir)
 	ids, _ := listFiles(w.mem, dir, format.FileWAL)
 	for _, id := range ids {
-		s, err := openScanner(w.mem.Open, filepath.Join(dir, fileName(id)), debugDirectory(w))
+		s, err := datafile.Open(w.mem.Open, filepath.Join(dir, fileName(id)), debugDirectory(w))
 		if err != nil {
 			out = append(out, fmt.Sprint(id, err))
 			continue
 		}
-		line := fmt.Sprintf("file %d size %d first %+v %v:", id, s.size, s.first, s.firstErr)
-		for off := int64(format.FileHeaderLen); off < s.size; {
-			h, _, err := s.frame(off)
+		line := fmt.Sprintf("file %d size %d first %+v %v:", id, s.Size, s.First, s.FirstErr)
+		for off := int64(format.FileHeaderLen); off < s.Size; {
+			h, _, err := s.Frame(off)
 			if err != nil {
 				line += fmt.Sprintf(" [%d: %v]", off, err)
-				off, _ = s.resync(off, s.size)
+				off, _ = s.Resync(off, s.Size)
 				continue
 			}
 			line += fmt.Sprintf(" %d(seq %d synced %s)", off, h.Sequence, h.Synced)
@@ -38,12 +39,12 @@ func describeControls(w *world) (out []string) {
 	dir := filepath.Join(testDir, walDir)
 	ids, _ := listFiles(w.mem, dir, format.FileWAL)
 	for _, id := range ids {
-		s, err := openScanner(w.mem.Open, filepath.Join(dir, fileName(id)), debugDirectory(w))
+		s, err := datafile.Open(w.mem.Open, filepath.Join(dir, fileName(id)), debugDirectory(w))
 		if err != nil {
 			continue
 		}
-		for off := int64(format.FileHeaderLen); off < s.size; {
-			h, payload, err := s.frame(off)
+		for off := int64(format.FileHeaderLen); off < s.Size; {
+			h, payload, err := s.Frame(off)
 			if err != nil {
 				break
 			}

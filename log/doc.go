@@ -75,7 +75,7 @@
 //	Writing         append, space_throttle, wal_*, publish (applies written frames), positions, truncate*, sync_meter
 //	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       checkpoint, transactions, repair*
-//	Files           control (record bodies), position, scan, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
+//	Files           control (record bodies), position, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), seal* (from memory to internal/index), index_parity
 //	Scheduling      background (the tasks), file_removal
 //	Rewriting       rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
@@ -102,6 +102,7 @@
 //
 //	flow          admits appends (back-pressure)
 //	index         the Pebble index: its keys, summaries, pending removals and repair
+//	datafile      reads one WAL file or sorted file, with its erasure list
 //	diskio        exact reads, and the classification of I/O errors
 //	ring, mapped  keep recent WAL data in memory, for direct and for buffered files
 //	iosched       schedules background work between the WAL's syncs

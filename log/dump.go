@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
@@ -85,13 +86,13 @@ func DumpWAL(fs env.FS, path string, from int64, limit int) (*WALDump, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := openScanner(fs.Open, path, directory)
+	s, err := datafile.Open(fs.Open, path, directory)
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
-	d := &WALDump{File: path, Size: s.size, Created: s.header.Created, Directory: hex.EncodeToString(directory[:]), Frames: []WALFrame{}}
-	if err := s.startErr(); err != nil {
+	defer s.Close()
+	d := &WALDump{File: path, Size: s.Size, Created: s.Header.Created, Directory: hex.EncodeToString(directory[:]), Frames: []WALFrame{}}
+	if err := s.StartErr(); err != nil {
 		d.Header = err.Error()
 	}
 	return d, d.read(s, max(format.AlignUp(from), format.FileHeaderLen), limit)
@@ -106,21 +107,21 @@ func directoryOf(fs env.FS, path string) (directory [16]byte, err error) {
 			return m.directory, nil
 		}
 	}
-	s, err := openScanner(fs.Open, path, directory)
+	s, err := datafile.Open(fs.Open, path, directory)
 	if err != nil {
 		return directory, err
 	}
-	defer s.close()
-	return s.header.Directory, nil
+	defer s.Close()
+	return s.Header.Directory, nil
 }
 
-func (d *WALDump) read(s *scanner, off int64, limit int) error {
-	if r, erased := s.erased.ranges.find(off); erased {
-		off = r.begin
+func (d *WALDump) read(s *datafile.Scanner, off int64, limit int) error {
+	if r, erased := s.Erased.Ranges.Find(off); erased {
+		off = r.Begin
 	}
 	d.End = off
-	for off < s.size && (limit == 0 || len(d.Frames) < limit) {
-		h, payload, err := s.frame(off)
+	for off < s.Size && (limit == 0 || len(d.Frames) < limit) {
+		h, payload, err := s.Frame(off)
 		if diskio.IsIO(err) {
 			return err
 		}
@@ -135,13 +136,13 @@ func (d *WALDump) read(s *scanner, off int64, limit int) error {
 			d.End = off
 			continue
 		}
-		next, bad := s.resync(off, s.size)
+		next, bad := s.Resync(off, s.Size)
 		if bad != nil {
 			return bad
 		}
-		if next >= s.size {
+		if next >= s.Size {
 			var empty bool
-			if empty, bad = s.empty(off); bad != nil || empty {
+			if empty, bad = s.EndsAt(off); bad != nil || empty {
 				return bad
 			}
 		}
@@ -223,7 +224,7 @@ func dumpControl(c *format.Control) WALControl {
 	case format.CtlSorted:
 		out.Value = fmt.Sprintf("%s ends at %d", format.FileSorted.Name(c.Sorted().ID), c.Sorted().End)
 	case format.CtlRun:
-		table, err := decodeTable(format.AppendControl(nil, format.CtlRun, c.Log, c.Body))
+		table, err := datafile.DecodeTable(format.AppendControl(nil, format.CtlRun, c.Log, c.Body))
 		out.Value = orError("", err)
 		if err == nil {
 			out.Value = table[0].String()

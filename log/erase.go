@@ -43,6 +43,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -95,7 +96,7 @@ type erasure struct {
 	smallHoles     bool   // see catalog.Step.SmallHoles
 	clearsRemnants bool
 
-	old, found erasedRanges
+	old, found datafile.Ranges
 	logs       map[tp]bool // with frames in found
 	partlyLive map[tp]bool // logs with removed batches in a live frame of the file
 
@@ -244,25 +245,25 @@ func (x *erasure) run() (err error) {
 // eraseFrames performs steps 2 to 5, and sets the result.
 func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
 	last := x.info.Erasure
-	all := x.old.union(x.found)
+	all := x.old.Union(x.found)
 	holes := x.holesIn(all, block)
-	if !x.isWorthwhile(holes.bytes() - last.Freed) {
+	if !x.isWorthwhile(holes.Bytes() - last.Freed) {
 		x.clearsRemnants = false
 		x.result = last
 		x.result.Live = x.info.Live
 		x.result.SmallHoles = false
 		return nil
 	}
-	var punched, remnants erasedRanges
-	resumes := last.Listed == x.old.bytes() // the last erasure was complete, and the index has not been rebuilt since
+	var punched, remnants datafile.Ranges
+	resumes := last.Listed == x.old.Bytes() // the last erasure was complete, and the index has not been rebuilt since
 	if resumes {
 		punched = largeHoles(x.old, block)
 	}
 	switch {
 	case x.clearsRemnants && resumes && !last.HasRemnants:
-		remnants = x.found.minus(holes)
+		remnants = x.found.Minus(holes)
 	case x.clearsRemnants:
-		remnants = all.minus(holes)
+		remnants = all.Minus(holes)
 	}
 	if x.prefersCopy(remnants, block) {
 		return errCopyInstead
@@ -274,21 +275,21 @@ func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
 	if err != nil {
 		return err
 	}
-	unpinned := all.minus(pinned)
+	unpinned := all.Minus(pinned)
 	holes = x.holesIn(unpinned, block)
-	if err := w.apply(holes.minus(punched), w.punch); err != nil {
+	if err := w.apply(holes.Minus(punched), w.punch); err != nil {
 		return err
 	}
-	freed := max(holes.minus(w.skipped).bytes(), last.Freed)
-	if err := w.apply(remnants.minus(pinned), w.clear); err != nil {
+	freed := max(holes.Minus(w.skipped).Bytes(), last.Freed)
+	if err := w.apply(remnants.Minus(pinned), w.clear); err != nil {
 		return err
 	}
 	x.worker.Do(func() { err = w.handle.SyncData() })
 	if err != nil {
 		return fmt.Errorf("sync %s: %w", w.handle.Name(), err)
 	}
-	x.incomplete = unpinned.bytes() < all.bytes() || len(w.skipped) > 0
-	x.result = catalog.ErasureStats{Live: x.info.Live, Listed: all.bytes(), HasRemnants: !x.clearsRemnants, SmallHoles: x.smallHoles}
+	x.incomplete = unpinned.Bytes() < all.Bytes() || len(w.skipped) > 0
+	x.result = catalog.ErasureStats{Live: x.info.Live, Listed: all.Bytes(), HasRemnants: !x.clearsRemnants, SmallHoles: x.smallHoles}
 	if x.incomplete {
 		x.result = last
 	}
@@ -296,9 +297,9 @@ func (x *erasure) eraseFrames(w *fileEraser, block int64) error {
 	return nil
 }
 
-func (x *erasure) holesIn(ranges erasedRanges, block int64) erasedRanges {
+func (x *erasure) holesIn(ranges datafile.Ranges, block int64) datafile.Ranges {
 	if x.smallHoles {
-		return ranges.wholeBlocks(block)
+		return ranges.WholeBlocks(block)
 	}
 	return largeHoles(ranges, block)
 }
@@ -310,13 +311,13 @@ func (x *erasure) isWorthwhile(freed int64) bool {
 }
 
 // prefersCopy reports whether to meet the deadline by copying the file instead of clearing its remnants.
-func (x *erasure) prefersCopy(remnants erasedRanges, block int64) bool {
-	limit := max(maxCopyPerRemnant*remnants.bytes(), 2*block*int64(len(remnants)))
+func (x *erasure) prefersCopy(remnants datafile.Ranges, block int64) bool {
+	limit := max(maxCopyPerRemnant*remnants.Bytes(), 2*block*int64(len(remnants)))
 	return x.final && x.info.Live < limit && x.info.Live <= x.e.rewrite.picker().ReclaimSpace
 }
 
 // commitList performs steps 2 and 3.
-func (x *erasure) commitList(f *file, all erasedRanges) error {
+func (x *erasure) commitList(f *file, all datafile.Ranges) error {
 	if len(x.found) == 0 {
 		return nil
 	}
@@ -325,7 +326,7 @@ func (x *erasure) commitList(f *file, all erasedRanges) error {
 		return err
 	}
 	x.e.counts.written[causeErase].Add(env.BlockSize)
-	return x.e.files.writeErasureList(f, erasureList{x.info.Sequence, all})
+	return x.e.files.writeErasureList(f, datafile.ErasureList{Sequence: x.info.Sequence, Ranges: all})
 }
 
 // checkpoint makes the state of the affected logs independent of their frames in the file.
@@ -338,7 +339,7 @@ func (x *erasure) checkpoint() error {
 		}
 		l.mu.Lock()
 		hasHoles := slices.ContainsFunc(l.rare().holes, func(h stored.Hole) bool { return h.Last >= l.start })
-		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e stored.Entry) bool { return e.File == x.info.ID && x.found.contains(int64(e.Pos)) })
+		inMemory := slices.ContainsFunc(l.unsealed.entries, func(e stored.Entry) bool { return e.File == x.info.ID && x.found.Contains(int64(e.Pos)) })
 		if l.checkpoint <= x.info.SourceWAL {
 			outdated = append(outdated, l)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -164,7 +165,7 @@ func TestCloseDoesNotWaitForTheScrubbersPurge(t *testing.T) {
 		f := newSharedFile(t, 100_000)
 		f.delete()
 		mustRewrite(t, f.e)
-		must(t, f.w.mem.Remove(f.path+erasedSuffix))
+		must(t, f.w.mem.Remove(f.path+datafile.ErasedSuffix))
 		f.w.fault.Set(env.FaultHooks{ReadAt: func(name string, _ int64) error {
 			if name == f.path {
 				<-f.e.seal.stopped // a slow read

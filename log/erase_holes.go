@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -21,9 +22,9 @@ const (
 )
 
 // largeHoles returns the holes that may be punched into the ranges.
-func largeHoles(ranges erasedRanges, block int64) erasedRanges {
+func largeHoles(ranges datafile.Ranges, block int64) datafile.Ranges {
 	minBytes := minHoleBlocks * min(block, env.BlockSize)
-	return slices.DeleteFunc(ranges.wholeBlocks(block), func(r erasedRange) bool { return r.end-r.begin < minBytes })
+	return slices.DeleteFunc(ranges.WholeBlocks(block), func(r datafile.Range) bool { return r.End-r.Begin < minBytes })
 }
 
 // fileEraser changes ranges that no Read refers to. It skips those whose pages a socket still has.
@@ -32,19 +33,19 @@ type fileEraser struct {
 	handle  env.File
 	runner  iosched.Runner
 	usable  func() error
-	skipped erasedRanges
+	skipped datafile.Ranges
 	buf     []byte
 }
 
 // apply calls change for each range, as background work.
-func (w *fileEraser) apply(ranges erasedRanges, change func(erasedRange) error) (err error) {
-	var skipped erasedRanges
+func (w *fileEraser) apply(ranges datafile.Ranges, change func(datafile.Range) error) (err error) {
+	var skipped datafile.Ranges
 	for piece := range slices.Chunk(ranges, changesPerPiece) {
 		w.runner.Do(func() {
 			for _, r := range piece {
 				err = change(r)
 				if errors.Is(err, env.ErrPagesInUse) {
-					skipped.add(r.begin, r.end)
+					skipped.Add(r.Begin, r.End)
 				} else if err != nil {
 					return
 				}
@@ -55,7 +56,7 @@ func (w *fileEraser) apply(ranges erasedRanges, change func(erasedRange) error) 
 			return err
 		}
 	}
-	w.skipped = w.skipped.union(skipped)
+	w.skipped = w.skipped.Union(skipped)
 	return nil
 }
 
@@ -71,26 +72,26 @@ func (w *fileEraser) prepare(begin, end int64) error {
 	return env.SparseOf(w.handle).Evict(begin, end-begin)
 }
 
-func (w *fileEraser) punch(r erasedRange) error {
-	if err := errors.Join(w.prepare(r.begin, r.begin+1), w.prepare(r.end-1, r.end)); err != nil {
+func (w *fileEraser) punch(r datafile.Range) error {
+	if err := errors.Join(w.prepare(r.Begin, r.Begin+1), w.prepare(r.End-1, r.End)); err != nil {
 		return err
 	}
-	return env.SparseOf(w.handle).PunchHole(r.begin, r.end-r.begin)
+	return env.SparseOf(w.handle).PunchHole(r.Begin, r.End-r.Begin)
 }
 
 // clear overwrites a remnant with zeros. It leaves out the blocks that read as zeros, because those may be holes.
-func (w *fileEraser) clear(r erasedRange) error {
-	if err := w.prepare(r.begin, r.end); err != nil {
+func (w *fileEraser) clear(r datafile.Range) error {
+	if err := w.prepare(r.Begin, r.End); err != nil {
 		return err
 	}
-	w.buf = slices.Grow(w.buf[:0], int(r.end-r.begin))[:r.end-r.begin]
-	env.Prefetch(w.handle, r.begin, r.end-r.begin) // instead of the kernel's read-ahead
-	if err := diskio.ReadFull(w.handle, w.buf, r.begin); err != nil {
+	w.buf = slices.Grow(w.buf[:0], int(r.End-r.Begin))[:r.End-r.Begin]
+	env.Prefetch(w.handle, r.Begin, r.End-r.Begin) // instead of the kernel's read-ahead
+	if err := diskio.ReadFull(w.handle, w.buf, r.Begin); err != nil {
 		return err
 	}
-	for off := r.begin; off < r.end; {
-		n := min(env.BlockSize-off%env.BlockSize, r.end-off)
-		if !bytes.Equal(w.buf[off-r.begin:][:n], zeros[:n]) {
+	for off := r.Begin; off < r.End; {
+		n := min(env.BlockSize-off%env.BlockSize, r.End-off)
+		if !bytes.Equal(w.buf[off-r.Begin:][:n], zeros[:n]) {
 			if _, err := w.handle.WriteVAt([][]byte{zeros[:n]}, off); err != nil {
 				return err
 			}

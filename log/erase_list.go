@@ -1,92 +1,75 @@
 package log
 
-// The erasure list of a file names the ranges whose frames are erased. See docs/format/erased.md, and erase.go for the invariants.
+// The files that hold the erasure lists (datafile.ErasureList). erase.go has the invariants.
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"hash/crc32"
-	"math"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
-	"github.com/streambus/streambus/log/internal/varint"
+	"github.com/streambus/streambus/log/internal/stored"
 )
 
-const (
-	erasedSuffix    = ".erased"
-	erasedMagic     = "SBUSERA1"
-	erasedVersion   = 1
-	erasedHeaderLen = 8 + 2 + 8
-)
-
-type erasureList struct {
-	sequence uint64 // of the file's last frame, which may be erased
-	ranges   erasedRanges
+func (t *fileTable) writeErasureList(f *file, l datafile.ErasureList) error {
+	f.hasErasures.Store(true)
+	return t.fs.WriteFileAtomic(f.path+datafile.ErasedSuffix, l.Encode(format.SaltOf(t.directory, f.id)))
 }
 
-func erasureChecksum(salt uint64, b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(binary.BigEndian.AppendUint64(nil, salt), format.CRCTable), format.CRCTable, b)
+// removeErasureList removes the list of a file if that file is gone.
+func (t *fileTable) removeErasureList(path string) error {
+	if _, err := t.fs.Size(path + datafile.ErasedSuffix); err != nil {
+		return diskio.IgnoreMissing(err)
+	}
+	if _, err := t.fs.Size(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := t.fs.SyncDir(t.dir); err != nil {
+		return err
+	}
+	return t.removePaths(path + datafile.ErasedSuffix)
 }
 
-func (l *erasureList) encode(salt uint64) []byte {
-	b := binary.BigEndian.AppendUint16([]byte(erasedMagic), erasedVersion)
-	b = binary.BigEndian.AppendUint64(b, l.sequence)
-	end := int64(0)
-	for _, r := range l.ranges {
-		b = binary.AppendUvarint(b, uint64(r.begin-end))
-		b = binary.AppendUvarint(b, uint64(r.end-r.begin))
-		end = r.end
-	}
-	return binary.BigEndian.AppendUint32(b, erasureChecksum(salt, b))
-}
-
-var errErasureList = errors.New("the erasure list is missing, corrupt, outdated or of another file")
-
-func decodeErasureList(b []byte, salt uint64) (l erasureList, err error) {
-	n := len(b) - crc32.Size
-	if n < erasedHeaderLen || string(b[:8]) != erasedMagic || erasureChecksum(salt, b[:n]) != binary.BigEndian.Uint32(b[n:]) {
-		return l, errErasureList
-	}
-	if binary.BigEndian.Uint16(b[8:]) > erasedVersion {
-		return l, format.ErrNewerFormat
-	}
-	l.sequence = binary.BigEndian.Uint64(b[10:])
-	for r, end := (varint.Reader{Rest: b[erasedHeaderLen:n]}), uint64(0); len(r.Rest) > 0; {
-		gap, length := r.Uint(), r.Uint()
-		if r.Bad || gap == 0 || length < format.FrameHeaderLen || (gap|length)%format.FrameAlign != 0 || max(gap, length, end+gap+length) > math.MaxUint32 {
-			return erasureList{}, errErasureList
+// findErasureLists reports whether the directory has lists, given the names in it. It removes those that a crash has left behind.
+func (t *fileTable) findErasureLists(names []string) (found bool, err error) {
+	for _, name := range names {
+		file, rest, isList := strings.Cut(name, datafile.ErasedSuffix)
+		_, exists := slices.BinarySearch(names, file)
+		switch {
+		case !isList:
+		case rest == ".tmp":
+			err = errors.Join(err, t.removePaths(filepath.Join(t.dir, name)))
+		case !exists:
+			err = errors.Join(err, t.removeErasureList(filepath.Join(t.dir, file)))
+		default:
+			found = true
 		}
-		end += gap + length
-		l.ranges = append(l.ranges, erasedRange{int64(end - length), int64(end)})
 	}
-	return l, nil
+	return found, err
 }
 
-// readErasureList reads the list of the file at path. It is empty if there is none. An invalid list is a *CorruptionError.
-func readErasureList(open func(string) (env.File, error), path string, salt uint64) (erasureList, error) {
-	path += erasedSuffix
-	h, err := open(path)
-	if err != nil {
-		return erasureList{}, diskio.IgnoreMissing(err)
+// checkNotErased fails with diskio.ErrUnlinked if this process has erased an entry since the caller looked it up. The caller has a reference.
+//
+// The ranges of all files would not fit into memory, so they are kept only while the file is open.
+func (f *file) checkNotErased(e *stored.Entry) error {
+	if !f.hasErasures.Load() {
+		return nil
 	}
-	defer func() { _ = h.Close() }()
-	size, err := h.Size()
-	if err != nil {
-		return erasureList{}, err
+	ranges := f.erased.Load()
+	if ranges == nil {
+		l, err := datafile.ReadErasureList(f.table.fs.Open, f.path, format.SaltOf(f.table.directory, f.id))
+		if err != nil && !diskio.IsDataLoss(err) { // the loss of a list must not make the file's live records unreadable
+			return err
+		}
+		f.erased.CompareAndSwap(nil, &l.Ranges)
+		ranges = &l.Ranges
 	}
-	b := make([]byte, min(size, maxErasureListBytes))
-	if err := diskio.ReadFull(h, b, 0); err != nil {
-		return erasureList{}, fmt.Errorf("%w: %s: %w", diskio.ErrReadFailed, path, err)
+	if ranges.Contains(int64(e.Pos)) {
+		return unlinkedError(f.id)
 	}
-	l, err := decodeErasureList(b, salt)
-	if errors.Is(err, errErasureList) {
-		err = &CorruptionError{File: path, Detail: err.Error()}
-	}
-	return l, err
+	return nil
 }
-
-// maxErasureListBytes is more than any list takes: a range and the live frame after it have at least 256 bytes, and take at most 4 of the list.
-const maxErasureListBytes = maxSorted / 32

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -19,12 +20,12 @@ var errLiveErased = errors.New("the erasure list overlaps a live frame")
 
 // findDeadFrames sets old, found, logs and partlyLive.
 func (x *erasure) findDeadFrames(f *file) error {
-	list, err := readErasureList(x.e.fs.Open, f.path, format.SaltOf(x.e.files.directory, f.id))
+	list, err := datafile.ReadErasureList(x.e.fs.Open, f.path, format.SaltOf(x.e.files.directory, f.id))
 	if err != nil {
 		return err
 	}
-	if x.old = list.ranges; x.old.bytes() < x.info.Erasure.Listed {
-		return &CorruptionError{File: f.path + erasedSuffix, Detail: errErasureList.Error()}
+	if x.old = list.Ranges; x.old.Bytes() < x.info.Erasure.Listed {
+		return &CorruptionError{File: f.path + datafile.ErasedSuffix, Detail: datafile.ErrErasureList.Error()}
 	}
 	frames, err := x.frameMap(f)
 	if err != nil {
@@ -38,16 +39,16 @@ func (x *erasure) findDeadFrames(f *file) error {
 		length, isLive := live[frame.Pos]
 		delete(live, frame.Pos)
 		switch {
-		case isLive && (x.old.contains(frame.Begin()) || x.old.nextBegin(frame.Begin()) < frame.End()):
+		case isLive && (x.old.Contains(frame.Begin()) || x.old.NextBegin(frame.Begin()) < frame.End()):
 			return &CorruptionError{File: f.path, Position: frame.Begin(), Detail: errLiveErased.Error()}
 		case isLive && length < frame.Length: // the log was truncated in the frame
 			x.partlyLive[frame.Log] = true
 			continue
 		case isLive:
 			continue
-		case !x.old.contains(frame.Begin()):
+		case !x.old.Contains(frame.Begin()):
 			x.logs[frame.Log] = true
-			x.found.add(frame.Begin(), frame.End())
+			x.found.Add(frame.Begin(), frame.End())
 		}
 		x.addSyncMark(frames[i:])
 	}
@@ -60,8 +61,8 @@ func (x *erasure) findDeadFrames(f *file) error {
 // addSyncMark adds the sync mark after the first of the frames, if there is one, so that it does not divide a range. No other frame is as
 // short.
 func (x *erasure) addSyncMark(frames stored.FrameMap) {
-	if end := frames[0].End(); len(frames) > 1 && frames[1].Begin() == end+format.FrameHeaderLen && !x.old.contains(end) {
-		x.found.add(end, end+format.FrameHeaderLen)
+	if end := frames[0].End(); len(frames) > 1 && frames[1].Begin() == end+format.FrameHeaderLen && !x.old.Contains(end) {
+		x.found.Add(end, end+format.FrameHeaderLen)
 	}
 }
 
@@ -112,15 +113,15 @@ func (x *erasure) frameMap(f *file) (frames stored.FrameMap, err error) {
 	if found || err != nil {
 		return frames, x.e.handleIndexError(err)
 	}
-	s, err := openScanner(func(path string) (env.File, error) { return openUncached(x.e.fs, path, x.worker) }, f.path, x.e.files.directory)
+	s, err := datafile.Open(func(path string) (env.File, error) { return openUncached(x.e.fs, path, x.worker) }, f.path, x.e.files.directory)
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
+	defer s.Close()
 	for off := int64(format.FileHeaderLen); off < x.info.End; {
-		h, _, err := s.frame(off)
+		h, _, err := s.Frame(off)
 		if err != nil && !diskio.IsIO(err) {
-			err = s.corruptionAt(off, err)
+			err = s.CorruptionAt(off, err)
 		}
 		if err = cmp.Or(err, x.e.usable()); err != nil {
 			return nil, err

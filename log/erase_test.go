@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/indexkey"
@@ -23,7 +24,7 @@ import (
 )
 
 func erasureLists(w *world) []string {
-	return slices.DeleteFunc(dataFiles(w.mem, testDir), func(path string) bool { return !strings.HasSuffix(path, erasedSuffix) })
+	return slices.DeleteFunc(dataFiles(w.mem, testDir), func(path string) bool { return !strings.HasSuffix(path, datafile.ErasedSuffix) })
 }
 
 // sharedFile is a sealed WAL file in which the frames of two logs alternate.
@@ -273,11 +274,11 @@ func TestCrashDuringErasureLosesNothingAndKeepsTheDeadline(t *testing.T) {
 func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 	t.Parallel()
 	for name, corrupt := range map[string]func(f *sharedFile){
-		"missing list": func(f *sharedFile) { must(f.t, f.w.mem.Remove(f.path+erasedSuffix)) },
-		"corrupt list": func(f *sharedFile) { f.overwrite(f.path+erasedSuffix, 19, []byte{0x7f}) }, // in the first range
+		"missing list": func(f *sharedFile) { must(f.t, f.w.mem.Remove(f.path+datafile.ErasedSuffix)) },
+		"corrupt list": func(f *sharedFile) { f.overwrite(f.path+datafile.ErasedSuffix, 19, []byte{0x7f}) }, // in the first range
 		"list of another file": func(f *sharedFile) {
-			l, err := readErasureList(f.w.mem.Open, f.path, format.SaltOf(f.e.files.directory, 1))
-			must(f.t, errors.Join(err, f.w.mem.WriteFileAtomic(f.path+erasedSuffix, l.encode(format.SaltOf(f.e.files.directory, 2)))))
+			l, err := datafile.ReadErasureList(f.w.mem.Open, f.path, format.SaltOf(f.e.files.directory, 1))
+			must(f.t, errors.Join(err, f.w.mem.WriteFileAtomic(f.path+datafile.ErasedSuffix, l.Encode(format.SaltOf(f.e.files.directory, 2)))))
 		},
 		"zeros between two erased ranges": func(f *sharedFile) {
 			e := f.entry(f.kept, 3)
@@ -295,7 +296,7 @@ func TestCorruptionIsNotTakenForErasure(t *testing.T) {
 				t.Errorf("rebuild: %v", err)
 			}
 			if r, err := Verify(f.w.crashed(false).mem, testDir); err != nil || len(r.Problems) == 0 ||
-				strings.Contains(r.Problems[0].Error(), erasedSuffix) != strings.Contains(name, "list") {
+				strings.Contains(r.Problems[0].Error(), datafile.ErasedSuffix) != strings.Contains(name, "list") {
 				t.Errorf("verification found %v: %v", r.Problems, err)
 			}
 			reports := make(chan *CorruptionError, 100)
@@ -315,7 +316,7 @@ func TestScrubberReplacesAFileWithoutItsList(t *testing.T) {
 		f.delete()
 		mustRewrite(t, f.e)
 		f.passDeadline()
-		must(t, f.w.mem.Remove(f.path+erasedSuffix))
+		must(t, f.w.mem.Remove(f.path+datafile.ErasedSuffix))
 		scrubbed(t, f.w, f.e)
 		f.passDeadline()
 		must(t, f.w.mem.SyncDir(f.e.files.dir))

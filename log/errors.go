@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -31,6 +32,10 @@ var (
 	// ErrOffsetOrder means that a follower's batch starts below its log end offset.
 	ErrOffsetOrder = errors.New("offsets do not follow the end of the log")
 )
+
+// CorruptionError locates corruption on the disk: by file and position and, if known, by log and offsets. It matches ErrCorrupt in
+// errors.Is.
+type CorruptionError = datafile.CorruptionError
 
 // asStorageError wraps a cause together with KAFKA_STORAGE_ERROR.
 func asStorageError(cause error) error {

@@ -2,6 +2,7 @@ package log
 
 import (
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
@@ -26,11 +27,11 @@ func (t *fileTable) removeAroundReads(f *file) error {
 			return
 		}
 		block, unsupported := env.SparseOf(h).HoleAlignment()
-		all := erasedRanges{{0, size}}
+		all := datafile.Ranges{{Begin: 0, End: size}}
 		pinned, busy := f.excludeReaders(all, 0)
 		if unsupported == nil && busy == nil {
 			w := fileEraser{file: f, handle: h, runner: t.background.removal, usable: t.background.e.usable}
-			_ = w.apply(largeHoles(all.minus(pinned), block), w.punch) // the last reference frees whatever is left
+			_ = w.apply(largeHoles(all.Minus(pinned), block), w.punch) // the last reference frees whatever is left
 		}
 	})
 }

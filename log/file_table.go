@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/ring"
@@ -64,7 +65,7 @@ type file struct {
 	suspectUntil monotime.Atomic
 	// hasErasures is set once this process erases frames of the file. erased has all their ranges, or is nil; see checkNotErased.
 	hasErasures atomic.Bool
-	erased      atomic.Pointer[erasedRanges]
+	erased      atomic.Pointer[datafile.Ranges]
 	// Used by the writer and the syncer.
 	dirSynced    bool
 	staleEnd     int64 // a recycled file has stale bytes up to this position

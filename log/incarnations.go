@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -36,7 +37,7 @@ func (r *replay) readAhead(each func(*format.FrameHeader, *format.Control) error
 		if err := r.progress.interrupted(); err != nil {
 			return err
 		}
-		if err := r.checkMissingBefore(s.id); err != nil || r.stopped {
+		if err := r.checkMissingBefore(s.ID); err != nil || r.stopped {
 			return err
 		}
 		if more, err := r.controls(s, each); err != nil || !more {
@@ -68,21 +69,21 @@ func (r *replay) ofEarlierIncarnation(h *format.FrameHeader, id tp) bool {
 // controls calls each with the control records in the valid part of a file, at least those that needsReadAhead names,
 // and skips accepted corruption as replayFrames does. A record is valid only during the call. more is false if the
 // replay will stop in this file.
-func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Control) error) (more bool, err error) {
-	s, err = s.reopen()
+func (r *replay) controls(s *datafile.Scanner, each func(*format.FrameHeader, *format.Control) error) (more bool, err error) {
+	s, err = s.Reopen()
 	if err != nil {
 		return false, err
 	}
-	defer s.close()
-	if len(r.surveyed[s.id]) > 0 {
-		s.sparse = true
-		for _, off := range r.surveyed[s.id] {
-			h, payload, err := s.frame(int64(off))
+	defer s.Close()
+	if len(r.surveyed[s.ID]) > 0 {
+		s.Sparse = true
+		for _, off := range r.surveyed[s.ID] {
+			h, payload, err := s.Frame(int64(off))
 			if diskio.IsIO(err) {
-				return false, fmt.Errorf("read %s at %d again: %w", s.path, off, err)
+				return false, fmt.Errorf("read %s at %d again: %w", s.Path, off, err)
 			}
 			if err != nil {
-				return false, &CorruptionError{File: s.path, Position: int64(off), Detail: err.Error()}
+				return false, &CorruptionError{File: s.Path, Position: int64(off), Detail: err.Error()}
 			}
 			if err := visitControls(&h, payload, each); err != nil {
 				return false, err
@@ -90,17 +91,17 @@ func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Con
 		}
 		return true, nil
 	}
-	limit := min(r.validEnd(s), s.size)
+	limit := min(r.validEnd(s), s.Size)
 	for off := int64(format.FileHeaderLen); off < limit; {
-		h, payload, err := s.frame(off)
+		h, payload, err := s.Frame(off)
 		if err != nil {
 			if diskio.IsIO(err) {
 				return false, err
 			}
-			if skip, err := r.shouldSkip(format.At(s.id, off)); err != nil || !skip {
+			if skip, err := r.shouldSkip(format.At(s.ID, off)); err != nil || !skip {
 				return false, err
 			}
-			if off, err = s.resync(off, limit); err != nil {
+			if off, err = s.Resync(off, limit); err != nil {
 				return false, err
 			}
 			continue
@@ -110,10 +111,10 @@ func (r *replay) controls(s *scanner, each func(*format.FrameHeader, *format.Con
 		}
 		off += h.Span()
 	}
-	if s.size >= r.validEnd(s) {
+	if s.Size >= r.validEnd(s) {
 		return true, nil
 	}
-	return r.shouldSkip(format.At(s.id, s.size))
+	return r.shouldSkip(format.At(s.ID, s.Size))
 }
 
 func visitControls(h *format.FrameHeader, payload []byte, each func(*format.FrameHeader, *format.Control) error) error {

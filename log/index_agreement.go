@@ -30,6 +30,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -54,9 +55,9 @@ type indexComparison struct {
 	// skippedFrames is set after accepted corruption. The index may then end a file before its corrupt part.
 	skippedFrames bool
 
-	newest   *scanner              // the newest WAL file with an intact first frame, or nil; it is closed
+	newest   *datafile.Scanner     // the newest WAL file with an intact first frame, or nil; it is closed
 	listed   map[uint32]listedFile // by its first frame
-	unsealed []*scanner            // the unsealed files that belong to the WAL; all are suspended
+	unsealed []*datafile.Scanner   // the unsealed files that belong to the WAL; all are suspended
 	unread   []uint32              // the WAL files whose records are not in the next field
 	records  map[fileRecord]uint32 // with the end of a sorted file
 }
@@ -95,8 +96,8 @@ func (c *indexComparison) run() (d disagreement, err error) {
 	return d, nil
 }
 
-func (c *indexComparison) open(kind format.FileKind, id uint32) (*scanner, error) {
-	return openScanner(c.openFile, filepath.Join(c.dir, kind.Name(id)), c.directory)
+func (c *indexComparison) open(kind format.FileKind, id uint32) (*datafile.Scanner, error) {
+	return datafile.Open(c.openFile, filepath.Join(c.dir, kind.Name(id)), c.directory)
 }
 
 func (c *indexComparison) exists(kind format.FileKind, id uint32) bool {
@@ -123,13 +124,13 @@ func (c *indexComparison) readFirstFrames() error {
 		if err != nil {
 			return err
 		}
-		if s.first != nil && c.newest == nil {
+		if s.First != nil && c.newest == nil {
 			c.setNewest(s)
 		}
-		if s.first != nil {
-			s.first.Files = nil
+		if s.First != nil {
+			s.First.Files = nil
 		}
-		s.suspend()
+		s.Suspend()
 		if c.newest != nil && !sealed {
 			c.unsealed = append(c.unsealed, s)
 		}
@@ -137,12 +138,12 @@ func (c *indexComparison) readFirstFrames() error {
 	return nil
 }
 
-func (c *indexComparison) setNewest(s *scanner) {
+func (c *indexComparison) setNewest(s *datafile.Scanner) {
 	c.newest = s
-	for _, f := range s.first.Files {
+	for _, f := range s.First.Files {
 		c.listed[f.ID] = listedFile{format.FileWAL, int64(f.End)}
 	}
-	for _, f := range s.sorted {
+	for _, f := range s.Sorted {
 		c.listed[f.ID] = listedFile{format.FileSorted, int64(f.End)}
 	}
 }
@@ -167,13 +168,13 @@ func (c *indexComparison) readRecords(id uint32) error {
 	if err != nil {
 		return err
 	}
-	defer s.close()
-	return s.eachIntact(format.FileHeaderLen, s.size, func(h *format.FrameHeader, payload []byte) error {
+	defer s.Close()
+	return s.EachIntact(format.FileHeaderLen, s.Size, func(h *format.FrameHeader, payload []byte) error {
 		return visitControls(h, payload, func(_ *format.FrameHeader, r *format.Control) error {
 			switch {
 			case r.Kind == format.CtlUnlink:
 				c.records[fileRecord{r.Kind, r.Unlinked()}] = 0
-			case r.Kind == format.CtlSorted && id >= c.newest.id:
+			case r.Kind == format.CtlSorted && id >= c.newest.ID:
 				c.records[fileRecord{r.Kind, r.Sorted().ID}] = r.Sorted().End
 			}
 			return nil
@@ -183,13 +184,13 @@ func (c *indexComparison) readRecords(id uint32) error {
 
 // isGivenUp reports whether a file is missing, and the WAL does not need it. If it does, the replay reports the loss.
 func (c *indexComparison) isGivenUp(kind format.FileKind, id uint32) (_ bool, err error) {
-	if c.exists(kind, id) || (kind == format.FileWAL && id > c.newest.id) {
+	if c.exists(kind, id) || (kind == format.FileWAL && id > c.newest.ID) {
 		return false, nil
 	}
 	f, named := c.listed[id]
 	named = named && f.kind == kind
 	if !named && kind == format.FileSorted {
-		named, err = c.hasRecord(fileRecord{format.CtlSorted, id}, c.newest.id)
+		named, err = c.hasRecord(fileRecord{format.CtlSorted, id}, c.newest.ID)
 	}
 	if !named || err != nil {
 		return !named, err
@@ -204,18 +205,18 @@ func (c *indexComparison) checkUnsealed() (string, error) {
 		predecessors = append(predecessors, c.state.Newest)
 	}
 	for _, s := range c.unsealed {
-		if s.hasErasures {
-			return fileName(s.id) + " has erased frames, but is not in the index", nil
+		if s.HasErasures {
+			return fileName(s.ID) + " has erased frames, but is not in the index", nil
 		}
-		if s.first == nil {
+		if s.First == nil {
 			continue
 		}
-		switch previous := s.first.Prev.File(); {
+		switch previous := s.First.Prev.File(); {
 		case previous > c.state.Sealed:
 			predecessors = append(predecessors, previous)
 		case c.skippedFrames:
-		case previous < c.state.Sealed, previous > 0 && s.first.Sequence != c.state.Sequence:
-			return fileName(s.id) + " does not continue where the index ends", nil
+		case previous < c.state.Sealed, previous > 0 && s.First.Sequence != c.state.Sequence:
+			return fileName(s.ID) + " does not continue where the index ends", nil
 		}
 	}
 	for _, id := range predecessors {
@@ -248,7 +249,7 @@ func (c *indexComparison) checkNeeded() (string, error) {
 
 // checkListed checks that the index has the files that the WAL lists. A sorted file may be missing if its record can be in an unsealed file.
 func (c *indexComparison) checkListed() (string, error) {
-	hasAllSorted := c.newest.first.Prev.File() <= c.state.Sealed
+	hasAllSorted := c.newest.First.Prev.File() <= c.state.Sealed
 	for _, id := range slices.Sorted(maps.Keys(c.listed)) {
 		f, info := c.listed[id], c.infos[id]
 		indexed := id <= c.state.Sealed
@@ -285,8 +286,8 @@ func (c *indexComparison) checkSources() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		s.close()
-		if newestSource(s.table) > c.state.Sealed {
+		s.Close()
+		if newestSource(s.Table) > c.state.Sealed {
 			return "it lacks the sources of " + format.FileSorted.Name(id), nil
 		}
 	}
@@ -296,15 +297,15 @@ func (c *indexComparison) checkSources() (string, error) {
 // checkLastSealed checks the end of the newest WAL file if that is sealed, as after a clean shutdown. No later file lists that end.
 func (c *indexComparison) checkLastSealed() (string, error) {
 	end := format.AlignUp(c.state.End)
-	if c.newest.id != c.state.Sealed || c.newest.size == end {
+	if c.newest.ID != c.state.Sealed || c.newest.Size == end {
 		return "", nil
 	}
 	differs, err := c.endsEarly()
-	if c.newest.size > end {
+	if c.newest.Size > end {
 		differs, err = c.hasFrameFrom(end)
 	}
 	if differs {
-		return "it has another end of " + fileName(c.newest.id), err
+		return "it has another end of " + fileName(c.newest.ID), err
 	}
 	return "", err
 }
@@ -312,36 +313,36 @@ func (c *indexComparison) checkLastSealed() (string, error) {
 // endsEarly reports whether the newest WAL file is shorter than the index says, but ends with a sync mark like a complete one. A file that
 // is cut off anywhere else is corrupt, and the index has the best account of what it held.
 func (c *indexComparison) endsEarly() (bool, error) {
-	if c.newest.id != c.state.Sealed || c.newest.size >= c.state.End {
+	if c.newest.ID != c.state.Sealed || c.newest.Size >= c.state.End {
 		return false, nil
 	}
-	return c.hasFrameFrom(c.newest.size - format.FrameHeaderLen)
+	return c.hasFrameFrom(c.newest.Size - format.FrameHeaderLen)
 }
 
 func (c *indexComparison) hasFrameFrom(off int64) (bool, error) {
-	s, err := c.newest.reopen()
+	s, err := c.newest.Reopen()
 	if err != nil {
 		return false, err
 	}
-	defer s.close()
-	next, err := s.resync(off-1, s.size)
+	defer s.Close()
+	next, err := s.Resync(off-1, s.Size)
 	if diskio.IsDataLoss(err) {
 		return false, nil
 	}
-	return next < s.size, err
+	return next < s.Size, err
 }
 
 // lostEnd returns the last part of the WAL that the index knows, if no file has it.
 func (c *indexComparison) lostEnd() (*CorruptionError, error) {
 	last := max(c.state.Sealed, c.state.Newest)
-	if last > c.newest.id && !c.exists(format.FileWAL, last) {
+	if last > c.newest.ID && !c.exists(format.FileWAL, last) {
 		return &CorruptionError{File: filepath.Join(c.dir, fileName(last)), Detail: errFileGone.Error()}, nil
 	}
 	short, err := c.endsEarly()
 	if !short {
 		return nil, err
 	}
-	return &CorruptionError{File: c.newest.path, Position: c.newest.size, Detail: errFileShort.Error()}, err
+	return &CorruptionError{File: c.newest.Path, Position: c.newest.Size, Detail: errFileShort.Error()}, err
 }
 
 // validSorted returns the sorted files that the WAL needs. It does not use the index.
@@ -349,14 +350,14 @@ func (c *indexComparison) validSorted() (files []format.FileEnd, err error) {
 	if err := c.readFirstFrames(); err != nil || c.newest == nil {
 		return nil, err
 	}
-	if _, err := c.hasRecord(fileRecord{}, c.newest.id); err != nil { // reads all that follows the list, and the list itself
+	if _, err := c.hasRecord(fileRecord{}, c.newest.ID); err != nil { // reads all that follows the list, and the list itself
 		return nil, err
 	}
 	for r, end := range maps.Clone(c.records) {
 		if r.kind != format.CtlSorted {
 			continue
 		}
-		oldest := c.newest.id
+		oldest := c.newest.ID
 		if !c.exists(format.FileSorted, r.file) {
 			oldest = 0
 		}
@@ -375,15 +376,15 @@ func (c *indexComparison) validSorted() (files []format.FileEnd, err error) {
 // startup stores the number of its first WAL file before it writes more. If run has found no disagreement, the replay still suffices.
 func (c *indexComparison) missesStartup() (bool, error) {
 	for i, s := range c.unsealed { // newest first
-		if s.id <= c.state.Newest || s.first == nil || s.first.Reason != format.EndRecovered {
+		if s.ID <= c.state.Newest || s.First == nil || s.First.Reason != format.EndRecovered {
 			continue
 		}
 		if i == 0 {
-			written, err := c.hasFrameFrom(s.firstEnd)
+			written, err := c.hasFrameFrom(s.FirstEnd)
 			if written || err != nil {
 				return written, err
 			}
-		} else if next := c.unsealed[i-1].first; next != nil && (next.Reason != format.EndRecovered || next.Prev.Offset() > s.firstEnd) {
+		} else if next := c.unsealed[i-1].First; next != nil && (next.Reason != format.EndRecovered || next.Prev.Offset() > s.FirstEnd) {
 			return true, nil
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
 )
@@ -690,7 +691,7 @@ func (r *ioRun) checkNoStrayFiles() {
 	must(r.t, err)
 	known := r.e.files.ids()
 	for _, name := range names {
-		if id, _, ok := format.ParseName(strings.TrimSuffix(name, erasedSuffix)); !ok || !slices.Contains(known, id) {
+		if id, _, ok := format.ParseName(strings.TrimSuffix(name, datafile.ErasedSuffix)); !ok || !slices.Contains(known, id) {
 			r.t.Errorf("%s was left behind", name)
 		}
 	}

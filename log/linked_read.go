@@ -142,7 +142,7 @@ func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error 
 	check := linkCheck{j.e, readPace{j.pace, j.worker}}
 	chunks, err := check.checkedChunks(ent.File)
 	if err == nil {
-		err = j.e.linked.readChunks(overlapping(chunks, m.first, min(ent.Last, m.last)), j.worker, func(p *linkedChunk, batches []byte) error {
+		err = j.e.linked.readChunks(overlapping(chunks, m.First, min(ent.Last, m.Last)), j.worker, func(p *linkedChunk, batches []byte) error {
 			if p.corruption == corruptionNone {
 				if err := j.pace(int64(len(batches))); err != nil {
 					return err
@@ -151,7 +151,7 @@ func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error 
 			}
 			// The start offset comes from the index instead of the log, because a crash may undo one that is not
 			// sealed.
-			start, err := j.e.index.LogStart(m.log)
+			start, err := j.e.index.LogStart(m.Log)
 			if err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error 
 				m.sourceOf(ent).handled += int64(p.Length) // it has no offsets that are still part of the log
 				return nil
 			}
-			return j.e.rewrite.faults.noteCorrupt(m.log, j.e.linked.corruptionError(p))
+			return j.e.rewrite.faults.noteCorrupt(m.Log, j.e.linked.corruptionError(p))
 		})
 	}
 	if errors.Is(err, diskio.ErrUnlinked) {
@@ -167,7 +167,7 @@ func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error 
 	}
 	if diskio.IsIO(err) {
 		j.e.files.reportLoss(ent.File, 0, int64(ent.Length), err)
-		return j.e.rewrite.faults.noteUnreadable(m.log, ent.File, err)
+		return j.e.rewrite.faults.noteUnreadable(m.Log, ent.File, err)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/leaderepoch"
@@ -48,7 +49,7 @@ func (f corruptionKind) String() string {
 // that is too high shows only in the next batch, so each batch is held back until the next one has been read.
 type linkScan struct {
 	f      *linkedFile
-	in     scanner
+	in     datafile.Scanner
 	epochs leaderepoch.Table // of the log
 
 	chunks   []linkedChunk
@@ -76,13 +77,13 @@ func (k *linkedFiles) scan(f *linkedFile, pace readPace) (_ []linkedChunk, err e
 		if err != nil {
 			return nil, err
 		}
-		s.in = scanner{handle: h, size: min(size, int64(f.Length))}
+		s.in = datafile.Scanner{Handle: h, Size: min(size, int64(f.Length))}
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case k.state(f.File) == linkDead:
 		return nil, diskio.ErrUnlinked
 	}
-	for pos := int64(0); pos < s.in.size; {
+	for pos := int64(0); pos < s.in.Size; {
 		next, err := s.step(pos)
 		if err == nil {
 			err = pace.after(next - pos)
@@ -93,8 +94,8 @@ func (k *linkedFiles) scan(f *linkedFile, pace readPace) (_ []linkedChunk, err e
 		pos = next
 	}
 	s.acceptHeld()
-	if s.in.size < int64(f.Length) {
-		s.addCorruption(s.in.size, corruptionMissing)
+	if s.in.Size < int64(f.Length) {
+		s.addCorruption(s.in.Size, corruptionMissing)
 	}
 	return f.complete(s.chunks), nil
 }
@@ -113,11 +114,11 @@ func (s *linkScan) step(pos int64) (int64, error) {
 	s.addCorruption(pos, kind)
 	// The batch's length is tried first, because a byte-wise search may find a batch inside a record's value.
 	if kind != corruptionShape {
-		if _, following, err := s.read(b.end); err != nil || following != corruptionShape || b.end == s.in.size {
+		if _, following, err := s.read(b.end); err != nil || following != corruptionShape || b.end == s.in.Size {
 			return b.end, err
 		}
 	}
-	for pos++; pos < s.in.size; pos++ {
+	for pos++; pos < s.in.Size; pos++ {
 		if _, kind, err := s.read(pos); err != nil || kind == corruptionNone {
 			return pos, err
 		}
@@ -128,16 +129,16 @@ func (s *linkScan) step(pos int64) (int64, error) {
 // read checks the batch at pos in isolation. It reads in small parts, because a corrupt length may be as large as the
 // file.
 func (s *linkScan) read(pos int64) (b scannedBatch, _ corruptionKind, _ error) {
-	if pos+kafkaproto.BatchHeaderLen > s.in.size {
+	if pos+kafkaproto.BatchHeaderLen > s.in.Size {
 		return b, corruptionShape, nil
 	}
-	raw, err := s.in.bytes(pos, kafkaproto.BatchHeaderLen)
+	raw, err := s.in.Bytes(pos, kafkaproto.BatchHeaderLen)
 	if err != nil {
 		return b, corruptionNone, err
 	}
 	copy(b.raw[:], raw)
 	h := b.header()
-	if b.pos, b.end = pos, pos+batchSize(h); h.Magic() != 2 || b.end < pos+kafkaproto.BatchHeaderLen || b.end > s.in.size {
+	if b.pos, b.end = pos, pos+batchSize(h); h.Magic() != 2 || b.end < pos+kafkaproto.BatchHeaderLen || b.end > s.in.Size {
 		return b, corruptionShape, nil
 	}
 	if !s.f.containsOffsets(h) || h.BaseOffset() < s.next {
@@ -145,7 +146,7 @@ func (s *linkScan) read(pos int64) (b scannedBatch, _ corruptionKind, _ error) {
 	}
 	crc := uint32(0)
 	for pos += kafkaproto.PrefixLen; pos < b.end; pos += int64(len(raw)) {
-		if raw, err = s.in.bytes(pos, int(min(b.end-pos, walkBuffer))); err != nil {
+		if raw, err = s.in.Bytes(pos, int(min(b.end-pos, walkBuffer))); err != nil {
 			return b, corruptionNone, err
 		}
 		crc = crc32.Update(crc, format.CRCTable, raw)

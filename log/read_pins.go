@@ -3,7 +3,11 @@ package log
 // A fetch response keeps its reads until the client has received it, which can take minutes. Each file therefore knows which of its bytes
 // those reads refer to, so that the others can be freed meanwhile.
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/streambus/streambus/log/internal/datafile"
+)
 
 // pinnedSpan locates a span of a Read. Callers may modify Read.Spans, so other goroutines cannot use those.
 type pinnedSpan struct{ file, begin, end uint32 }
@@ -53,17 +57,17 @@ func (c *completeReads) free() {
 
 // excludeReaders makes later lookups of entries in the ranges fail, and returns the bytes that earlier reads still refer to. It fails with
 // errFileBusy if the file has any other reference than theirs, the table's, and the given number of the caller's.
-func (f *file) excludeReaders(ranges erasedRanges, ownRefs int32) (erasedRanges, error) {
+func (f *file) excludeReaders(ranges datafile.Ranges, ownRefs int32) (datafile.Ranges, error) {
 	f.erased.Store(&ranges)
 	f.hasErasures.Store(true)
 	f.complete.mu.Lock()
 	others := f.refs.Load() - 1 - ownRefs
-	var pinned erasedRanges
+	var pinned datafile.Ranges
 	for r, refs := range f.complete.refs {
 		others -= refs
 		for _, s := range r.pinned {
 			if s.file == f.id {
-				pinned = append(pinned, erasedRange{int64(s.begin), int64(s.end)})
+				pinned = append(pinned, datafile.Range{Begin: int64(s.begin), End: int64(s.end)})
 			}
 		}
 	}
@@ -71,5 +75,5 @@ func (f *file) excludeReaders(ranges erasedRanges, ownRefs int32) (erasedRanges,
 	if others > 0 {
 		return nil, errFileBusy
 	}
-	return pinned.union(nil), nil
+	return pinned.Union(nil), nil
 }

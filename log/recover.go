@@ -10,6 +10,7 @@ import (
 	"unique"
 
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
@@ -122,12 +123,12 @@ func (u *unlinker) removeEmptyFiles() {
 // createdByStart reports whether a recovery created the file. It returns false for an unreadable file, which is left to
 // maintenance.
 func (u *unlinker) createdByStart(f catalog.File) bool {
-	s, err := openScanner(u.e.fs.Open, u.e.filePath(f.Kind, f.ID), u.e.opts.Directory.ID())
+	s, err := datafile.Open(u.e.fs.Open, u.e.filePath(f.Kind, f.ID), u.e.opts.Directory.ID())
 	if err != nil {
 		return false
 	}
-	defer s.close()
-	return s.first != nil && s.first.Reason == format.EndRecovered
+	defer s.Close()
+	return s.First != nil && s.First.Reason == format.EndRecovered
 }
 
 // index.Open opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,

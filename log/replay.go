@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -56,7 +57,7 @@ import (
 // ends at 300 without C and E. If B is invalid, C proves that it was durable, and the startup fails. If no append
 // follows a sync, the syncer writes an empty frame to carry this proof (syncer.markSynced).
 //
-// So replay cannot stop reading at the first invalid frame. It resynchronizes to the next intact frame (scanner.resync)
+// So replay cannot stop reading at the first invalid frame. It resynchronizes to the next intact frame (datafile.Scanner.Resync)
 // and keeps reading to find D, but applies nothing more. Accepted corruption is skipped and does not stop the replay.
 // So if run succeeds, only a torn tail can have stopped it.
 
@@ -69,9 +70,9 @@ type replay struct {
 	// loss.
 	rebuild bool
 
-	chain []*scanner       // the unsealed files of the WAL, in order; all scanners are suspended
-	torn  []*scanner       // files newer than the chain, without an intact first frame
-	ends  map[uint32]int64 // the end of each listed file
+	chain []*datafile.Scanner // the unsealed files of the WAL, in order; all scanners are suspended
+	torn  []*datafile.Scanner // files newer than the chain, without an intact first frame
+	ends  map[uint32]int64    // the end of each listed file
 	// surveyed has the offsets of the frames that controls needs, by file. controls reads the whole of a file that has none.
 	surveyed map[uint32][]uint32
 
@@ -103,9 +104,9 @@ type replay struct {
 	heldEntries int                                      // in toInsert
 	inserted    groupID                                  // the last group that is in the index or in batch
 	batch       runBatch
-	cleaned     map[tp]stored.Extent   // for each log, a range with all runs that were compacted by key
-	derived     map[uint32][]sortedRun // see replay_table.go; it does not change once files are loaded
-	unusable    map[uint32]bool        // valid files that could not be loaded
+	cleaned     map[tp]stored.Extent            // for each log, a range with all runs that were compacted by key
+	derived     map[uint32][]datafile.SortedRun // see replay_table.go; it does not change once files are loaded
+	unusable    map[uint32]bool                 // valid files that could not be loaded
 
 	// See replay_holes.go.
 	claims        map[tp][]stored.Extent
@@ -123,7 +124,7 @@ const maxReportedCorruptions = 100
 
 // inChain reports whether a file is in the chain.
 func (r *replay) inChain(id uint32) bool {
-	_, found := slices.BinarySearchFunc(r.chain, id, func(s *scanner, id uint32) int { return cmp.Compare(s.id, id) })
+	_, found := slices.BinarySearchFunc(r.chain, id, func(s *datafile.Scanner, id uint32) int { return cmp.Compare(s.ID, id) })
 	return found
 }
 
@@ -157,10 +158,10 @@ func (r *replay) run(ids []uint32) error {
 	verified := prefetch(r.e, unsealed, r.verifyFrames)
 	defer verified.close()
 	for _, s := range unsealed {
-		if err := r.checkMissingBefore(s.id); err != nil {
+		if err := r.checkMissingBefore(s.ID); err != nil {
 			return err
 		}
-		if err := r.insertRuns(s.id); err != nil {
+		if err := r.insertRuns(s.ID); err != nil {
 			return err
 		}
 		if err := r.replayFile(s, verified.next()); err != nil {
@@ -213,7 +214,7 @@ func (r *replay) prepare(ids []uint32) error {
 // open opens the unsealed files, makes them durable, and selects those that belong to the WAL.
 func (r *replay) open(ids []uint32) error {
 	dir := filepath.Join(r.e.dir, walDir)
-	var all []*scanner
+	var all []*datafile.Scanner
 	for _, id := range ids {
 		if id <= r.state.Sealed {
 			r.addSealed(id)
@@ -226,17 +227,17 @@ func (r *replay) open(ids []uint32) error {
 		if err := r.makeDurable(path); err != nil {
 			return err
 		}
-		s, err := openScanner(r.e.openForRecovery, path, r.e.opts.Directory.ID())
+		s, err := datafile.Open(r.e.openForRecovery, path, r.e.opts.Directory.ID())
 		if err != nil {
 			return err
 		}
-		s.suspend()
-		if s.first != nil {
-			r.listed = s.first.Files // only the newest list is needed, and all of them would take quadratic memory
-			s.first.Files = nil
+		s.Suspend()
+		if s.First != nil {
+			r.listed = s.First.Files // only the newest list is needed, and all of them would take quadratic memory
+			s.First.Files = nil
 		}
 		all = append(all, s)
-		if dirID := s.header.Directory; dirID != [16]byte{} && dirID != r.e.opts.Directory.ID() {
+		if dirID := s.Header.Directory; dirID != [16]byte{} && dirID != r.e.opts.Directory.ID() {
 			return fmt.Errorf("%s belongs to the data directory with directory.id %s, but this is %s: copy directories as a whole, including %s",
 				path, kafkaproto.TopicID(dirID), kafkaproto.TopicID(r.e.opts.Directory.ID()), metaFile)
 		}
@@ -282,25 +283,25 @@ func (r *replay) makeDurable(path string) error {
 //
 // Each first frame also names the preceding file. Following those links backwards would not work, because it would end
 // at the first file whose own first frame is corrupt.
-func (r *replay) chooseFiles(all []*scanner) error {
+func (r *replay) chooseFiles(all []*datafile.Scanner) error {
 	r.ends = map[uint32]int64{}
-	var newest *scanner
+	var newest *datafile.Scanner
 	for _, s := range all {
-		if s.first != nil {
+		if s.First != nil {
 			newest = s
 		}
 	}
 	if newest != nil {
-		r.newestIntact = newest.id
+		r.newestIntact = newest.ID
 		for _, f := range r.listed {
 			r.ends[f.ID] = int64(f.End)
 			r.highestListed = max(r.highestListed, f.ID)
 		}
 	}
 	for _, s := range all {
-		_, named := r.ends[s.id]
+		_, named := r.ends[s.ID]
 		switch {
-		case newest == nil || s.id > newest.id:
+		case newest == nil || s.ID > newest.ID:
 			if err := r.addTorn(s); err != nil {
 				return err
 			}
@@ -312,9 +313,9 @@ func (r *replay) chooseFiles(all []*scanner) error {
 		r.rebuild = r.rebuild || f.ID > r.state.Sealed && !r.inChain(f.ID)
 	}
 	for _, s := range r.chain {
-		r.rebuild = r.rebuild || s.hasErasures
-		if s.first != nil && s.first.Prev != 0 {
-			prev := s.first.Prev.File()
+		r.rebuild = r.rebuild || s.HasErasures
+		if s.First != nil && s.First.Prev != 0 {
+			prev := s.First.Prev.File()
 			r.rebuild = r.rebuild || prev > r.state.Sealed && !r.inChain(prev)
 		}
 	}
@@ -323,7 +324,7 @@ func (r *replay) chooseFiles(all []*scanner) error {
 
 // addTorn adds a file that has no intact first frame, and is newer than all that have one. If it is known to have been durable, that frame is
 // corrupt. With accepted corruption only the frame is given up, and the file continues the chain.
-func (r *replay) addTorn(s *scanner) error {
+func (r *replay) addTorn(s *datafile.Scanner) error {
 	durable, err := r.shouldSkipIn(s)
 	if durable && len(r.torn) == 0 {
 		r.chain = append(r.chain, s)
@@ -335,11 +336,11 @@ func (r *replay) addTorn(s *scanner) error {
 
 // validEnd returns where the valid part of a file of the chain ends. Any later bytes were discarded by an earlier
 // recovery, or come from a failed write. The newest file has no recorded end.
-func (r *replay) validEnd(s *scanner) int64 {
-	if end, declared := r.ends[s.id]; declared && s.id != r.chain[len(r.chain)-1].id {
+func (r *replay) validEnd(s *datafile.Scanner) int64 {
+	if end, declared := r.ends[s.ID]; declared && s.ID != r.chain[len(r.chain)-1].ID {
 		return end
 	}
-	return s.size
+	return s.Size
 }
 
 // excludeUnlinking removes the files from the chain that were about to be unlinked when the process ended. Only an
@@ -358,11 +359,11 @@ func (r *replay) excludeUnlinking() error {
 	if err := r.readAhead(func(_ *format.FrameHeader, c *format.Control) error { noteUnlink(c, unlinking); return nil }); err != nil {
 		return err
 	}
-	r.chain = slices.DeleteFunc(r.chain, func(s *scanner) bool {
-		if unlinking[s.id] {
+	r.chain = slices.DeleteFunc(r.chain, func(s *datafile.Scanner) bool {
+		if unlinking[s.ID] {
 			r.rebuild = true
 		}
-		return unlinking[s.id]
+		return unlinking[s.ID]
 	})
 	r.searched = 0 // it counted files of the old chain
 	return nil
@@ -416,32 +417,32 @@ func (r *replay) checkMissingBefore(before uint32) error {
 
 // replayFile applies one file of the chain. If the file is shorter than its recorded end, the frames that it still has
 // are valid, so the missing part is recorded only after they are applied.
-func (r *replay) replayFile(s *scanner, verified []verifiedFrame) (err error) {
-	s, err = s.reopen()
+func (r *replay) replayFile(s *datafile.Scanner, verified []verifiedFrame) (err error) {
+	s, err = s.Reopen()
 	if err != nil {
 		return err
 	}
-	defer s.close()
+	defer s.Close()
 	limit := r.validEnd(s)
-	short := s.size < limit
-	limit = min(limit, s.size)
+	short := s.Size < limit
+	limit = min(limit, s.Size)
 	if err := r.checkSequence(s); err != nil {
 		return err
 	}
 	r.e.recovery.Files++
 	r.e.recovery.Bytes += limit
-	r.e.files.add(s.id, format.FileWAL) // applying a truncation may have to read this file
+	r.e.files.add(s.ID, format.FileWAL) // applying a truncation may have to read this file
 	end, err := r.replayFrames(s, verified, limit)
 	if err != nil {
 		return err
 	}
-	if r.endsIn(s.id) {
+	if r.endsIn(s.ID) {
 		err = r.handToSealer(s, end)
 	} else {
-		r.e.files.forget(s.id)
+		r.e.files.forget(s.ID)
 	}
 	if short && err == nil {
-		err = r.noteMissingFrames(format.At(s.id, s.size), errFileShort)
+		err = r.noteMissingFrames(format.At(s.ID, s.Size), errFileShort)
 	}
 	return err
 }
@@ -458,15 +459,15 @@ var (
 // There is nothing to compare if the file has no intact first frame or no predecessor, if the replay has stopped, or if
 // the predecessor is not the file that was applied last. A mismatch is expected if the end of the predecessor was
 // skipped as accepted corruption: by this startup, or by an earlier one that sealed the predecessor and then exited.
-func (r *replay) checkSequence(s *scanner) error {
-	if s.first == nil || r.stopped || s.first.Prev == 0 || s.first.Prev.File() != r.end.File() || s.first.Sequence == r.lastSequence {
+func (r *replay) checkSequence(s *datafile.Scanner) error {
+	if s.First == nil || r.stopped || s.First.Prev == 0 || s.First.Prev.File() != r.end.File() || s.First.Sequence == r.lastSequence {
 		return nil
 	}
 	skipping := r.loss.recorded || r.end.File() == r.state.Sealed && r.e.opts.Directory.LostRecords()
-	if skipping && r.end < s.first.Prev {
+	if skipping && r.end < s.First.Prev {
 		return nil
 	}
-	return r.noteMissingFrames(format.At(s.id, format.FileHeaderLen), errSequence)
+	return r.noteMissingFrames(format.At(s.ID, format.FileHeaderLen), errSequence)
 }
 
 // endsIn reports whether the last applied frame is in the file. Right after replayFrames, this means that at least a
@@ -476,7 +477,7 @@ func (r *replay) endsIn(id uint32) bool { return r.end.File() == id }
 // replayFrames applies the frames of a file below limit, and returns the end of the last one that it applied. After
 // invalid data it resynchronizes to the next intact frame. If that data stopped the replay, the remaining frames only
 // contribute to D and maxSequence. verified holds the first frames, which it need not read again.
-func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64) (end int64, err error) {
+func (r *replay) replayFrames(s *datafile.Scanner, verified []verifiedFrame, limit int64) (end int64, err error) {
 	end = format.FileHeaderLen
 	var prevSequence uint64
 	for off := int64(format.FileHeaderLen); off < limit; {
@@ -486,7 +487,7 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 		if len(verified) > 0 && verified[0].header.At.Offset() == off {
 			h, payload, verified = verified[0].header, verified[0].payload, verified[1:]
 		} else {
-			h, payload, err = s.frame(off)
+			h, payload, err = s.Frame(off)
 		}
 		// Sequence numbers are consecutive within a file. There is no predecessor to compare with at the start of the
 		// file, after erased frames and after a resynchronization, and the check ends once any invalid data has been found.
@@ -496,10 +497,10 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 		}
 		if err != nil {
 			if diskio.IsIO(err) {
-				return end, fmt.Errorf("read %s at %d: %w", s.path, off, err)
+				return end, fmt.Errorf("read %s at %d: %w", s.Path, off, err)
 			}
 			cause := err
-			next, err := s.resync(off, limit)
+			next, err := s.Resync(off, limit)
 			if err == nil {
 				err = r.noteBadFrame(s, off, next, cause)
 			}
@@ -522,8 +523,8 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 		}
 		off += h.Span()
 		if !r.stopped {
-			end = min(off, s.size)
-			r.end = format.At(s.id, off)
+			end = min(off, s.Size)
+			r.end = format.At(s.ID, off)
 			r.lastSequence = h.Sequence
 		}
 	}
@@ -543,16 +544,16 @@ func (r *replay) replayFrames(s *scanner, verified []verifiedFrame, limit int64)
 //
 // For example, file 1 has offsets 0-9, file 2 truncates the log to 5, and file 3 has new offsets 5-7. File 2 has no
 // live records and is unlinked. A rebuild applies 0-9 and then meets the claim 5-7, which truncates the log to 5 again.
-func (r *replay) apply(s *scanner, h *format.FrameHeader, payload []byte) error {
+func (r *replay) apply(s *datafile.Scanner, h *format.FrameHeader, payload []byte) error {
 	r.e.recovery.Frames++
 	if h.Kind == format.FrameControl {
 		return r.e.applyControls(h, [][]byte{payload}, r)
 	}
 	if h.Kind == format.FrameErased {
-		r.e.seal.noteOtherFrames(s.id, h.Span(), nil)
+		r.e.seal.noteOtherFrames(s.ID, h.Span(), nil)
 	}
 	if h.Kind == format.FrameErased || r.ofEarlierIncarnation(h, h.Log) {
-		r.e.seal.noteSkipped(s.id)
+		r.e.seal.noteSkipped(s.ID)
 		return nil
 	}
 	l := r.e.lookup(h.Log)
@@ -676,13 +677,13 @@ func (r *replay) applyDirectoryControl(c *format.Control) error {
 
 // handToSealer passes an applied file to the sealer. A long replay seals each file at once, so that memory holds the
 // entries of only a few files.
-func (r *replay) handToSealer(s *scanner, end int64) error {
+func (r *replay) handToSealer(s *datafile.Scanner, end int64) error {
 	e := r.e
-	f, err := e.files.acquire(s.id)
+	f, err := e.files.acquire(s.ID)
 	if err != nil {
 		return err
 	}
-	f.salt, f.dirSynced, f.end, f.sequence = s.salt, true, end, r.lastSequence
+	f.salt, f.dirSynced, f.end, f.sequence = s.Salt, true, end, r.lastSequence
 	e.files.list(f.id, uint32(end))
 	e.flow.AddUnsealed(format.AlignUp(end))
 	r.loss.storeHoles(f.id)

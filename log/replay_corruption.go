@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -98,8 +99,8 @@ func (r *replay) noteInvalid(c *CorruptionError) {
 //
 // If only a batch's CRC is wrong (format.BadBatchError), the frame's own checksum has verified the header, so that frame is
 // attributed to its log. All other bytes of the range may have held frames of any log.
-func (r *replay) noteBadFrame(s *scanner, off, next int64, cause error) error {
-	c := s.corruptionAt(off, cause)
+func (r *replay) noteBadFrame(s *datafile.Scanner, off, next int64, cause error) error {
+	c := s.CorruptionAt(off, cause)
 	r.noteInvalid(c)
 	// A verified header also gives the frame's length, and so the position of the frame after it.
 	unknownFrom := off
@@ -107,13 +108,13 @@ func (r *replay) noteBadFrame(s *scanner, off, next int64, cause error) error {
 		unknownFrom += bad.FrameSpan
 	}
 	if c.Known && unknownFrom < next {
-		r.noteInvalid(&CorruptionError{File: s.path, Position: unknownFrom, Detail: errUnknownFrames.Error()})
+		r.noteInvalid(&CorruptionError{File: s.Path, Position: unknownFrom, Detail: errUnknownFrames.Error()})
 	}
-	if skip, err := r.skipOrStop(format.At(s.id, off)); err != nil || !skip {
+	if skip, err := r.skipOrStop(format.At(s.ID, off)); err != nil || !skip {
 		return err
 	}
 	if unknownFrom < next {
-		r.loss.skipUnknown(format.At(s.id, unknownFrom))
+		r.loss.skipUnknown(format.At(s.ID, unknownFrom))
 	}
 	if unknownFrom > off {
 		return r.loss.accept(c)
@@ -148,11 +149,11 @@ func (r *replay) shouldSkip(p position) (bool, error) {
 		return false, nil
 	}
 	for _, s := range slices.Concat(r.chain, r.torn) {
-		if s.id < p.File() || r.durable > p {
+		if s.ID < p.File() || r.durable > p {
 			continue
 		}
 		from := int64(0)
-		if s.id == p.File() {
+		if s.ID == p.File() {
 			from = p.Offset()
 		}
 		if err := r.scanFrames(s, from, func() bool { return r.durable <= p }); err != nil {
@@ -163,28 +164,28 @@ func (r *replay) shouldSkip(p position) (bool, error) {
 }
 
 // shouldSkipIn is shouldSkip for the first frame of a file that is not in the chain yet.
-func (r *replay) shouldSkipIn(s *scanner) (bool, error) {
+func (r *replay) shouldSkipIn(s *datafile.Scanner) (bool, error) {
 	if !r.e.opts.AcceptCorruption {
 		return false, nil
 	}
-	start := format.At(s.id, 0)
+	start := format.At(s.ID, 0)
 	err := r.scanFrames(s, 0, func() bool { return r.durable <= start })
 	return r.durable > start, err
 }
 
 // scanFrames reads the intact frames after from while more returns true. It applies none of them, but updates D and
 // maxSequence.
-func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error) {
-	if s, err = s.reopen(); err != nil {
+func (r *replay) scanFrames(s *datafile.Scanner, from int64, more func() bool) (err error) {
+	if s, err = s.Reopen(); err != nil {
 		return err
 	}
-	defer s.close()
+	defer s.Close()
 	defer r.countUnreadableAsDurable()
 	for more() {
-		if from, err = s.resync(from, s.size); err != nil || from >= s.size {
+		if from, err = s.Resync(from, s.Size); err != nil || from >= s.Size {
 			return err
 		}
-		h, _, err := s.frame(from)
+		h, _, err := s.Frame(from)
 		if err != nil {
 			return err
 		}
@@ -197,17 +198,17 @@ func (r *replay) scanFrames(s *scanner, from int64, more func() bool) (err error
 // scanTornFile reads a file that is newer than the chain and has no intact first frame. Usually the crash interrupted
 // its creation. None of its frames is applied, but they may prove that this file, or invalid data in an earlier one,
 // was durable.
-func (r *replay) scanTornFile(s *scanner) error {
+func (r *replay) scanTornFile(s *datafile.Scanner) error {
 	r.e.recovery.Files++
 	r.stopped = true
-	c := &CorruptionError{File: s.path, Detail: s.startErr().Error()}
+	c := &CorruptionError{File: s.Path, Detail: s.StartErr().Error()}
 	r.noteInvalid(c)
 	if err := r.scanFrames(s, 0, func() bool { return true }); err != nil {
 		return err
 	}
-	if !r.e.opts.AcceptCorruption || r.durable <= format.At(s.id, 0) {
+	if !r.e.opts.AcceptCorruption || r.durable <= format.At(s.ID, 0) {
 		return nil
 	}
-	r.loss.skipUnknown(format.At(s.id, 0))
+	r.loss.skipUnknown(format.At(s.ID, 0))
 	return r.loss.accept(c)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -112,9 +113,9 @@ func TestRebuildTruncatesWithinAnErasedFrameThatIsNotListed(t *testing.T) {
 				f.erase()
 				w := f.w.crashed(true)
 				if list == "corrupt" {
-					flipBit(w, f.path+erasedSuffix, 100)
+					flipBit(w, f.path+datafile.ErasedSuffix, 100)
 				} else {
-					must(t, w.mem.Remove(f.path+erasedSuffix))
+					must(t, w.mem.Remove(f.path+datafile.ErasedSuffix))
 				}
 				e := w.open(manual)
 				mustEqual(t, "rebuilt", contents(t, e), f.want)

@@ -113,17 +113,17 @@ func (r *replay) noteRun(f *sortedFile, run int) {
 	t := &f.table[run]
 	for _, lost := range f.holes {
 		h := lost.hole
-		if lost.log != t.log || h.First < t.first || h.Last > t.last {
+		if lost.log != t.Log || h.First < t.First || h.Last > t.Last {
 			continue
 		}
 		h.Kind = format.FileSorted
-		r.corruptFrames[t.log] = append(r.corruptFrames[t.log], h)
+		r.corruptFrames[t.Log] = append(r.corruptFrames[t.Log], h)
 		var rest []stored.Extent
-		for _, x := range r.claims[t.log] {
-			rest = append(rest, stored.Extent{Log: t.log, First: x.First, Last: min(x.Last, h.First-1)}, stored.Extent{Log: t.log, First: max(x.First, h.Last+1), Last: x.Last})
+		for _, x := range r.claims[t.Log] {
+			rest = append(rest, stored.Extent{Log: t.Log, First: x.First, Last: min(x.Last, h.First-1)}, stored.Extent{Log: t.Log, First: max(x.First, h.Last+1), Last: x.Last})
 		}
 		if rest != nil {
-			r.claims[t.log] = slices.DeleteFunc(rest, func(x stored.Extent) bool { return x.First > x.Last })
+			r.claims[t.Log] = slices.DeleteFunc(rest, func(x stored.Extent) bool { return x.First > x.Last })
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -28,7 +29,7 @@ type runBatch struct {
 // insertGroup adds some runs of a file to the batch. before is the WAL file that is replayed next.
 func (r *replay) insertGroup(f *sortedFile, runs []int, before uint32) error {
 	conflicts := slices.ContainsFunc(runs, func(i int) bool {
-		_, changed := r.batch.appended[f.table[i].log]
+		_, changed := r.batch.appended[f.table[i].Log]
 		return changed && !r.isAppend(&f.table[i])
 	})
 	if conflicts || r.batch.entries >= maxBatchEntries { // never within a group, which a resumed rebuild would insert again
@@ -60,14 +61,14 @@ func (r *replay) insertGroup(f *sortedFile, runs []int, before uint32) error {
 }
 
 // isAppend reports whether a run begins at or above the end of its log. All replayed files are sealed, so the index has no keys there.
-func (r *replay) isAppend(t *sortedRun) bool {
-	l := r.e.lookup(t.log)
+func (r *replay) isAppend(t *datafile.SortedRun) bool {
+	l := r.e.lookup(t.Log)
 	if l == nil {
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return t.first >= max(l.written, l.start)
+	return t.First >= max(l.written, l.start)
 }
 
 func (x *runBatch) appendRuns(f *sortedFile, runs []int) {
@@ -78,14 +79,14 @@ func (x *runBatch) appendRuns(f *sortedFile, runs []int) {
 			sum.Add(&f.entries[i][k])
 		}
 		sum.RunOrigin = t.RunOrigin
-		x.change.AddRun(t.log, &sum)
-		x.appended[t.log] = append(x.appended[t.log], f.entries[i])
+		x.change.AddRun(t.Log, &sum)
+		x.appended[t.Log] = append(x.appended[t.Log], f.entries[i])
 	}
 }
 
 // replaceRuns requires that the batch has not changed the log yet.
 func (x *runBatch) replaceRuns(f *sortedFile, runs []int) error {
-	x.appended[f.table[runs[0]].log] = nil
+	x.appended[f.table[runs[0]].Log] = nil
 	return x.change.replace(f, runs, true)
 }
 

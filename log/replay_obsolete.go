@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
@@ -69,7 +70,7 @@ func (r *replay) sortOutFiles(ids []uint32) (dead []string, err error) {
 func (r *replay) checkUnlisted() error {
 	newest := uint32(0)
 	for _, s := range r.chain {
-		newest = s.id
+		newest = s.ID
 	}
 	for _, id := range r.unregistered(r.sortedIDs) {
 		table := r.readTable(format.FileEnd{ID: id})
@@ -111,7 +112,7 @@ func (e *Engine) setAside(path string) error {
 		return err
 	}
 	e.reportRetriable("a data file was set aside", fmt.Errorf("%w: %s is unusable, and may hold records", ErrCorrupt, target))
-	return errors.Join(diskio.IgnoreMissing(e.fs.Rename(path+erasedSuffix, target+erasedSuffix)), e.fs.SyncDir(dir), e.fs.SyncDir(filepath.Dir(path)))
+	return errors.Join(diskio.IgnoreMissing(e.fs.Rename(path+datafile.ErasedSuffix, target+datafile.ErasedSuffix)), e.fs.SyncDir(dir), e.fs.SyncDir(filepath.Dir(path)))
 }
 
 // listSetAside returns the names of the files that were set aside in a data directory.

@@ -18,6 +18,7 @@ import (
 	"unsafe"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -67,14 +68,14 @@ func (p *prefetcher[T, R]) close() {
 }
 
 // visitIntact calls each for the frames of a file of the chain, until it returns false. It reports whether it has visited all of them.
-func (r *replay) visitIntact(s *scanner, each func(h *format.FrameHeader, payload []byte) bool) bool {
-	s, err := s.reopen()
+func (r *replay) visitIntact(s *datafile.Scanner, each func(h *format.FrameHeader, payload []byte) bool) bool {
+	s, err := s.Reopen()
 	if err != nil {
 		return false
 	}
-	defer s.close()
+	defer s.Close()
 	for off := int64(format.FileHeaderLen); off < r.validEnd(s); {
-		h, payload, err := s.frame(off)
+		h, payload, err := s.Frame(off)
 		if err != nil || !each(&h, payload) {
 			return false
 		}
@@ -90,14 +91,14 @@ func (r *replay) survey() error {
 	if err != nil {
 		return err
 	}
-	files := prefetch(r.e, rest, func(s *scanner) (offsets []uint32) {
+	files := prefetch(r.e, rest, func(s *datafile.Scanner) (offsets []uint32) {
 		intact := r.visitIntact(s, func(h *format.FrameHeader, payload []byte) bool {
 			if needsReadAhead(h, payload) {
 				offsets = append(offsets, uint32(h.At.Offset()))
 			}
 			return true
 		})
-		if !intact || s.size < r.validEnd(s) {
+		if !intact || s.Size < r.validEnd(s) {
 			return nil
 		}
 		return offsets
@@ -111,10 +112,10 @@ func (r *replay) survey() error {
 			return err
 		}
 		offsets := files.next()
-		r.surveyed[s.id] = offsets
+		r.surveyed[s.ID] = offsets
 		r.countFile()
 		if offsets != nil && s != r.chain[len(r.chain)-1] {
-			b.SetSurvey(s.id, r.validEnd(s), offsets)
+			b.SetSurvey(s.ID, r.validEnd(s), offsets)
 			surveys++
 		}
 		if surveys < surveysPerChange {
@@ -148,7 +149,7 @@ type verifiedFrame struct {
 }
 
 // verifyFrames returns the first frames of a file of the chain.
-func (r *replay) verifyFrames(s *scanner) (frames []verifiedFrame) {
+func (r *replay) verifyFrames(s *datafile.Scanner) (frames []verifiedFrame) {
 	size := 0
 	r.visitIntact(s, func(h *format.FrameHeader, payload []byte) bool {
 		f := verifiedFrame{header: *h}

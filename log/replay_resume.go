@@ -26,6 +26,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
@@ -73,7 +74,7 @@ func (r *replay) computeDigest() error {
 		return err
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, erasedSuffix) {
+		if !strings.HasSuffix(name, datafile.ErasedSuffix) {
 			continue
 		}
 		list, err := r.e.fs.ReadFile(filepath.Join(dir, name))
@@ -103,8 +104,8 @@ func (r *replay) checkResumed() error {
 		}
 	}
 	for _, s := range r.chain {
-		if s.id <= r.state.Sealed {
-			prefix = append(prefix, s.id)
+		if s.ID <= r.state.Sealed {
+			prefix = append(prefix, s.ID)
 		}
 	}
 	if bytes.Equal(digest, r.digest) && slices.Equal(sealed, prefix) {
@@ -117,30 +118,30 @@ func (r *replay) checkResumed() error {
 }
 
 // skipSealed registers the files of the chain that an interrupted rebuild has sealed, and returns the others.
-func (r *replay) skipSealed() []*scanner {
+func (r *replay) skipSealed() []*datafile.Scanner {
 	rest := r.chain
-	for ; len(rest) > 0 && rest[0].id <= r.state.Sealed; rest = rest[1:] {
-		r.addSealed(rest[0].id)
+	for ; len(rest) > 0 && rest[0].ID <= r.state.Sealed; rest = rest[1:] {
+		r.addSealed(rest[0].ID)
 		r.progress.done++
 	}
 	return rest
 }
 
 // loadSurveys sets replay.surveyed for the files that an earlier attempt has surveyed, and returns the others.
-func (r *replay) loadSurveys() (rest []*scanner, err error) {
+func (r *replay) loadSurveys() (rest []*datafile.Scanner, err error) {
 	r.surveyed = map[uint32][]uint32{}
 	for _, s := range r.chain {
-		survey, err := r.e.index.Survey(s.id)
+		survey, err := r.e.index.Survey(s.ID)
 		if err != nil {
 			return nil, err
 		}
 		r.hasRebuildKeys = r.hasRebuildKeys || survey != nil
 		end := r.validEnd(s)
-		if survey == nil || survey.End != end || s.size < end || r.e.opts.AcceptCorruption {
+		if survey == nil || survey.End != end || s.Size < end || r.e.opts.AcceptCorruption {
 			rest = append(rest, s)
 			continue
 		}
-		r.surveyed[s.id] = survey.Positions
+		r.surveyed[s.ID] = survey.Positions
 	}
 	return rest, nil
 }

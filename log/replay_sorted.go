@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -40,7 +41,7 @@ func (p pendingFile) listed() format.FileEnd        { return format.FileEnd{ID: 
 func (p pendingFile) compare(other pendingFile) int { return p.next.compare(other.next) }
 
 // nextGroup returns the first group of a file that follows the last inserted one, and false if there is none.
-func (r *replay) nextGroup(file uint32, table []sortedRun) (next groupID, found bool) {
+func (r *replay) nextGroup(file uint32, table []datafile.SortedRun) (next groupID, found bool) {
 	for i := range table {
 		g := groupID{table[i].SourceWAL, file}
 		if g.compare(r.inserted) > 0 && (!found || g.compare(next) < 0) {
@@ -108,7 +109,7 @@ func (r *replay) openSorted() error {
 }
 
 // planLoad adds a valid sorted file to toLoad, unless the index has all its runs.
-func (r *replay) planLoad(c format.FileEnd, table []sortedRun) {
+func (r *replay) planLoad(c format.FileEnd, table []datafile.SortedRun) {
 	r.noteCleaned(table)
 	next, found := r.nextGroup(c.ID, table)
 	switch {
@@ -122,29 +123,29 @@ func (r *replay) planLoad(c format.FileEnd, table []sortedRun) {
 }
 
 // readTable returns the table of a sorted file, or nil if it is unreadable. Any goroutine may call it.
-func (r *replay) readTable(c format.FileEnd) []sortedRun {
-	s, err := openScanner(r.e.openForRecovery, r.e.filePath(format.FileSorted, c.ID), r.e.opts.Directory.ID())
+func (r *replay) readTable(c format.FileEnd) []datafile.SortedRun {
+	s, err := datafile.Open(r.e.openForRecovery, r.e.filePath(format.FileSorted, c.ID), r.e.opts.Directory.ID())
 	if err != nil {
 		return nil
 	}
-	defer s.close()
-	if s.restoreTable(int64(c.End)) != nil {
+	defer s.Close()
+	if s.RestoreTable(int64(c.End)) != nil {
 		return nil
 	}
-	return s.table
+	return s.Table
 }
 
 // noteCleaned extends replay.cleaned over the runs of a table.
-func (r *replay) noteCleaned(table []sortedRun) {
+func (r *replay) noteCleaned(table []datafile.SortedRun) {
 	for _, t := range table {
 		if !t.Cleaned {
 			continue
 		}
-		if x, ok := r.cleaned[t.log]; ok {
-			t.first = min(t.first, x.First)
-			t.last = max(t.last, x.Last)
+		if x, ok := r.cleaned[t.Log]; ok {
+			t.First = min(t.First, x.First)
+			t.Last = max(t.Last, x.Last)
 		}
-		r.cleaned[t.log] = stored.Extent{Log: t.log, First: t.first, Last: t.last}
+		r.cleaned[t.Log] = stored.Extent{Log: t.Log, First: t.First, Last: t.Last}
 	}
 }
 
@@ -195,7 +196,7 @@ func (r *replay) listedSorted() (files []format.FileEnd, err error) {
 // file was ever unlinked either, and there is no need to read ahead.
 func (r *replay) neverSorted() bool {
 	for i, s := range r.chain {
-		if s.id != uint32(i+1) {
+		if s.ID != uint32(i+1) {
 			return false
 		}
 	}
@@ -357,7 +358,7 @@ func (r *replay) currentRuns(f *sortedFile, sourceWAL uint32) (runs []int) {
 	for i := range f.table {
 		switch t := &f.table[i]; {
 		case t.SourceWAL != sourceWAL:
-		case t.incarnation < r.incarnations[t.log]:
+		case t.Incarnation < r.incarnations[t.Log]:
 			r.e.seal.noteSkipped(f.id)
 		default:
 			runs = append(runs, i)
@@ -400,10 +401,10 @@ func (r *replay) dropRevivedAborted() error {
 // extendLog raises the log end offset to the end of a sorted run, if it is lower. The log's other state, such as
 // producers and leader epochs, comes from the WAL files that the run was copied from, or from the checkpoint that was
 // written before they were unlinked.
-func (r *replay) extendLog(t *sortedRun, before uint32) error {
-	l := r.e.lookup(t.log)
+func (r *replay) extendLog(t *datafile.SortedRun, before uint32) error {
+	l := r.e.lookup(t.Log)
 	if l == nil {
-		l = r.e.addLog(t.log)
+		l = r.e.addLog(t.Log)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -411,7 +412,7 @@ func (r *replay) extendLog(t *sortedRun, before uint32) error {
 		return err
 	}
 	l.touch(before)
-	l.written = max(l.written, t.last+1)
+	l.written = max(l.written, t.Last+1)
 	l.next, l.sealed = l.written, l.written
 	return nil
 }

@@ -17,19 +17,20 @@ import (
 	"errors"
 	"math"
 
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
 // derivedRun is a row of a derived table, whose source WAL file must stay below before.
 type derivedRun struct {
-	*sortedRun
+	*datafile.SortedRun
 	before uint32
 }
 
 // deriveTables sets replay.derived for those of the valid sorted files that have no table.
 func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
-	r.derived = map[uint32][]sortedRun{}
+	r.derived = map[uint32][]datafile.SortedRun{}
 	byLog := map[tp][]derivedRun{}
 	for _, f := range withoutTable {
 		table, err := r.tableOfFrames(f)
@@ -38,9 +39,9 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 		}
 		r.derived[f.ID] = table
 		for i := range table {
-			run := derivedRun{sortedRun: &table[i]}
-			run.SourceWAL, run.before = r.filesAround(run.incarnation)
-			byLog[run.log] = append(byLog[run.log], run)
+			run := derivedRun{SortedRun: &table[i]}
+			run.SourceWAL, run.before = r.filesAround(run.Incarnation)
+			byLog[run.Log] = append(byLog[run.Log], run)
 		}
 	}
 	if len(byLog) == 0 {
@@ -50,8 +51,8 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 	defer tables.close()
 	for range valid {
 		for _, other := range tables.next() {
-			for _, run := range byLog[other.log] {
-				if other.first <= run.last && other.SourceWAL < run.before {
+			for _, run := range byLog[other.Log] {
+				if other.First <= run.Last && other.SourceWAL < run.before {
 					run.SourceWAL = max(run.SourceWAL, other.SourceWAL)
 				}
 			}
@@ -61,26 +62,26 @@ func (r *replay) deriveTables(valid, withoutTable []format.FileEnd) error {
 }
 
 // tableOfFrames returns the runs of a file's intact frames, without their source WAL files.
-func (r *replay) tableOfFrames(f format.FileEnd) (table []sortedRun, err error) {
-	s, err := openScanner(r.e.openForRecovery, r.e.filePath(format.FileSorted, f.ID), r.e.opts.Directory.ID())
+func (r *replay) tableOfFrames(f format.FileEnd) (table []datafile.SortedRun, err error) {
+	s, err := datafile.Open(r.e.openForRecovery, r.e.filePath(format.FileSorted, f.ID), r.e.opts.Directory.ID())
 	if err != nil {
 		return nil, diskio.IgnoreMissing(err)
 	}
-	defer s.close()
-	if err := s.restoreTable(int64(f.End)); err != nil || s.table != nil { // the first read has merely failed
+	defer s.Close()
+	if err := s.RestoreTable(int64(f.End)); err != nil || s.Table != nil { // the first read has merely failed
 		return nil, err
 	}
-	err = s.eachIntact(format.FileHeaderLen, int64(f.End), func(h *format.FrameHeader, _ []byte) error {
+	err = s.EachIntact(format.FileHeaderLen, int64(f.End), func(h *format.FrameHeader, _ []byte) error {
 		if h.Kind != format.FrameData {
 			return nil
 		}
 		n := len(table)
-		if n == 0 || table[n-1].log != h.Log || table[n-1].last+1 != h.First {
-			table = append(table, sortedRun{log: h.Log, first: h.First, incarnation: importedIncarnation})
+		if n == 0 || table[n-1].Log != h.Log || table[n-1].Last+1 != h.First {
+			table = append(table, datafile.SortedRun{Log: h.Log, First: h.First, Incarnation: importedIncarnation})
 			n++
 		}
-		table[n-1].last = h.Last
-		table[n-1].incarnation = max(table[n-1].incarnation, h.Sequence)
+		table[n-1].Last = h.Last
+		table[n-1].Incarnation = max(table[n-1].Incarnation, h.Sequence)
 		return nil
 	})
 	return table, errors.Join(err, r.progress.interrupted())
@@ -89,13 +90,13 @@ func (r *replay) tableOfFrames(f format.FileEnd) (table []sortedRun, err error) 
 // filesAround returns the last file of the chain that begins before the frame with a sequence number, or 0, and the file after that.
 func (r *replay) filesAround(sequence uint64) (last, next uint32) {
 	for _, s := range r.chain {
-		if s.first == nil {
+		if s.First == nil {
 			continue
 		}
-		if s.first.Sequence+1 >= sequence { // the file's first frame has no records
-			return last, s.id
+		if s.First.Sequence+1 >= sequence { // the file's first frame has no records
+			return last, s.ID
 		}
-		last = s.id
+		last = s.ID
 	}
 	return last, math.MaxUint32
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -17,7 +18,7 @@ import (
 
 // copyTask is a run to write to a sorted file, together with the runs that it is copied from.
 type copyTask struct {
-	sortedRun
+	datafile.SortedRun
 	sources []*source // ordered by offset
 	bytes   int64     // of the sources
 	kept    int64     // bytes that were given to the writer
@@ -45,7 +46,7 @@ func (m *copyTask) sortState() catalog.SortState {
 }
 
 func (m *copyTask) extend(r *stored.Run) {
-	m.last = r.Last
+	m.Last = r.Last
 	m.RunOrigin = r.RunOrigin
 	m.sources = append(m.sources, &source{Run: *r})
 	m.bytes += r.Bytes
@@ -192,13 +193,13 @@ func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (tasks []
 		r := &runs[i]
 		if n := len(tasks); n > 0 {
 			m := &tasks[n-1]
-			if m.log == r.Log && m.last+1 == r.After && m.Cleaned == r.Cleaned && m.to == r.to && m.bytes+r.Bytes <= maxBytes {
+			if m.Log == r.Log && m.Last+1 == r.After && m.Cleaned == r.Cleaned && m.to == r.to && m.bytes+r.Bytes <= maxBytes {
 				m.extend(&r.Run)
 				continue
 			}
 		}
 		l := logs[r.Log]
-		m := copyTask{sortedRun: sortedRun{log: r.Log, incarnation: l.incarnation, first: r.After}, class: r.class, to: r.to}
+		m := copyTask{SortedRun: datafile.SortedRun{Log: r.Log, Incarnation: l.incarnation, First: r.After}, class: r.class, to: r.to}
 		m.extend(&r.Run)
 		tasks = append(tasks, m)
 	}

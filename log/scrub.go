@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/ratelimit"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
@@ -193,9 +194,9 @@ func (s *scrubber) readFile(info catalog.File) (corrupt bool, err error) {
 		return false, s.reportUnreadable(info.ID, 0, info.End, err)
 	}
 	defer s.e.files.release(f)
-	r, err := openScanner(s.open, s.e.filePath(info.Kind, info.ID), s.e.opts.Directory.ID())
+	r, err := datafile.Open(s.open, s.e.filePath(info.Kind, info.ID), s.e.opts.Directory.ID())
 	if err == nil {
-		defer r.close()
+		defer r.Close()
 	}
 	if f.unlinked.Load() { // its erasure list may have been removed before the scanner read it
 		return false, diskio.ErrUnlinked
@@ -203,10 +204,10 @@ func (s *scrubber) readFile(info catalog.File) (corrupt bool, err error) {
 	if err != nil {
 		return false, s.reportUnreadable(info.ID, 0, info.End, err)
 	}
-	if r.size < info.End {
-		f.readFailed(r.size, info.End-r.size, io.ErrUnexpectedEOF)
+	if r.Size < info.End {
+		f.readFailed(r.Size, info.End-r.Size, io.ErrUnexpectedEOF)
 	}
-	found, err := r.checkStructure(&info)
+	found, err := r.CheckStructure(&info)
 	for _, c := range found {
 		s.report(c)
 	}
@@ -217,9 +218,9 @@ func (s *scrubber) readFile(info catalog.File) (corrupt bool, err error) {
 	return corrupt || len(found) > 0, err
 }
 
-func (s *scrubber) readFrames(f *file, r *scanner, end int64) (corrupt bool, err error) {
+func (s *scrubber) readFrames(f *file, r *datafile.Scanner, end int64) (corrupt bool, err error) {
 	for off := int64(format.FileHeaderLen); off < end; {
-		h, _, err := r.frame(off)
+		h, _, err := r.Frame(off)
 		next := off + h.Span()
 		if err == nil && h.Kind == format.FrameErased {
 			off = next
@@ -230,11 +231,11 @@ func (s *scrubber) readFrames(f *file, r *scanner, end int64) (corrupt bool, err
 		}
 		if err != nil {
 			corrupt = true
-			c, frameEnd := r.corruptionAt(off, err), next
-			if next, err = r.resync(off, min(end, r.size)); err != nil {
+			c, frameEnd := r.CorruptionAt(off, err), next
+			if next, err = r.Resync(off, min(end, r.Size)); err != nil {
 				return true, s.reportUnreadable(f.id, off, end, err)
 			}
-			if next >= r.size {
+			if next >= r.Size {
 				next = end
 			}
 			s.noteCorruption(c, next)

@@ -112,10 +112,10 @@ func (s *sealer) completeRemovalsOfCleaned(files []*sortedFile) error {
 	for _, f := range files {
 		for i := range f.tasks {
 			m := &f.tasks[i]
-			if m.filter == nil || b.PendingRemoval(m.log) == index.RemovalNone {
+			if m.filter == nil || b.PendingRemoval(m.Log) == index.RemovalNone {
 				continue
 			}
-			if err := b.completeRemoval(m.log); err != nil {
+			if err := b.completeRemoval(m.Log); err != nil {
 				return err
 			}
 		}

@@ -52,7 +52,7 @@ func (y *sizedLayout) generate(t testing.TB, dir string) {
 	g.eachFile(indexkey.Contents, last, func(f *sizedFile) []byte {
 		contents := []byte{}
 		for _, r := range y.table(f) {
-			contents = stored.Extent{Log: r.log, First: r.first, Last: r.last}.Append(contents)
+			contents = stored.Extent{Log: r.Log, First: r.First, Last: r.Last}.Append(contents)
 		}
 		return contents
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -286,10 +287,10 @@ func (y *sizedLayout) run(f *sizedFile, log int) stored.Run {
 	}
 }
 
-func (y *sizedLayout) table(f *sizedFile) (table []sortedRun) {
+func (y *sizedLayout) table(f *sizedFile) (table []datafile.SortedRun) {
 	for i := f.fromLog; i < f.toLog; i++ {
 		if r := y.run(f, i); r.Bytes > 0 {
-			table = append(table, sortedRun{log: sizedLog(i), incarnation: 1, first: r.Base, last: r.Last, RunOrigin: r.RunOrigin})
+			table = append(table, datafile.SortedRun{Log: sizedLog(i), Incarnation: 1, First: r.Base, Last: r.Last, RunOrigin: r.RunOrigin})
 		}
 	}
 	return table
@@ -300,7 +301,7 @@ func (y *sizedLayout) head(f *sizedFile) []byte {
 	var body []byte
 	if y.sorted {
 		for _, r := range y.table(f) {
-			body = r.append(body)
+			body = r.Append(body)
 		}
 	} else {
 		body = y.appendFileList(nil, y.files[:f.fromStep])
@@ -321,7 +322,7 @@ func (y *sizedLayout) trailer(f *sizedFile) []byte {
 		run := &sorted.entries[len(sorted.entries)-1]
 		*run = append(*run, y.entry(f, frame))
 	}
-	return y.controlFrame(format.At(f.ID, f.End), 0, encodeTrailer(sorted.table, sorted.entries))
+	return y.controlFrame(format.At(f.ID, f.End), 0, datafile.EncodeTrailer(sorted.table, sorted.entries))
 }
 
 // appendFileList appends the first records of the WAL file that follows some files.

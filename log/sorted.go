@@ -5,6 +5,7 @@ import (
 	"io/fs"
 
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -21,7 +22,7 @@ const sortedFrameBytes = 64 << 10
 type sortedFile struct {
 	id      uint32
 	end     int64
-	table   []sortedRun
+	table   []datafile.SortedRun
 	entries [][]stored.Entry
 	file    *file
 	tasks   []copyTask        // from which the table was built; set from writing until checkCopies
@@ -37,7 +38,7 @@ type sortedFile struct {
 // sourceWAL returns the newest source WAL file of the file's runs.
 func (f *sortedFile) sourceWAL() uint32 { return newestSource(f.table) }
 
-func newestSource(table []sortedRun) (newest uint32) {
+func newestSource(table []datafile.SortedRun) (newest uint32) {
 	for i := range table {
 		newest = max(newest, table[i].SourceWAL)
 	}
@@ -59,35 +60,35 @@ func entryOf(h *format.FrameHeader) stored.Entry {
 // Otherwise it reads no frames if the file has a trailer. Their corruption is then left to reads and the scrubber, as with an intact index.
 //
 // derived replaces a table that is lost (replay_table.go). It requires accept, and may be nil.
-func loadSorted(e *Engine, listed format.FileEnd, derived []sortedRun, accept func(*CorruptionError)) (*sortedFile, error) {
+func loadSorted(e *Engine, listed format.FileEnd, derived []datafile.SortedRun, accept func(*CorruptionError)) (*sortedFile, error) {
 	path := e.filePath(format.FileSorted, listed.ID)
-	s, err := openScanner(e.openForRecovery, path, e.opts.Directory.ID())
+	s, err := datafile.Open(e.openForRecovery, path, e.opts.Directory.ID())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &CorruptionError{File: path, Detail: errFileGone.Error()}
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
-	f := &sortedFile{id: listed.ID, end: int64(listed.End), corrupt: s.startErr() != nil || s.erasedErr != nil}
-	if err := s.restoreTable(f.end); err != nil {
+	defer s.Close()
+	f := &sortedFile{id: listed.ID, end: int64(listed.End), corrupt: s.StartErr() != nil || s.ErasedErr != nil}
+	if err := s.RestoreTable(f.end); err != nil {
 		return nil, err
 	}
 	switch {
-	case s.table == nil && derived != nil:
-		s.table = derived
-		s.firstEnd = format.FileHeaderLen // so that readFrames reports the first frame
-	case s.table == nil && s.firstErr != nil:
-		return nil, s.corruptionAt(0, s.firstErr)
-	case s.size < f.end && accept == nil:
-		return nil, s.corruptionAt(s.size, errFileShort)
+	case s.Table == nil && derived != nil:
+		s.Table = derived
+		s.FirstEnd = format.FileHeaderLen // so that readFrames reports the first frame
+	case s.Table == nil && s.FirstErr != nil:
+		return nil, s.CorruptionAt(0, s.FirstErr)
+	case s.Size < f.end && accept == nil:
+		return nil, s.CorruptionAt(s.Size, errFileShort)
 	}
-	f.table = s.table
+	f.table = s.Table
 	if accept == nil {
-		f.entries, err = s.readTrailer(f.end)
+		f.entries, err = s.ReadTrailer(f.end)
 	}
 	if f.entries != nil {
-		f.erased = s.erased.ranges.bytes()
+		f.erased = s.Erased.Ranges.Bytes()
 		f.hasTrailer = true
 	} else if err == nil {
 		err = f.readFrames(s, accept)
@@ -102,7 +103,7 @@ func loadSorted(e *Engine, listed format.FileEnd, derived []sortedRun, accept fu
 }
 
 // readFrames builds the entries by verifying every frame.
-func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error {
+func (f *sortedFile) readFrames(s *datafile.Scanner, accept func(*CorruptionError)) error {
 	f.entries = make([][]stored.Entry, len(f.table))
 	f.erasedTails = map[int]bool{}
 	at, corruptFrom := 0, int64(-1) // the run of the last frame with an intact header, and where the corruption after it starts
@@ -116,8 +117,8 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 		}
 		at, corruptFrom, erased = run, -1, false
 	}
-	for off := s.firstEnd; off < f.end; {
-		h, _, err := s.frame(off)
+	for off := s.FirstEnd; off < f.end; {
+		h, _, err := s.Frame(off)
 		if err == nil && h.Kind == format.FrameErased {
 			f.erased += h.Span()
 			off, erased = off+h.Span(), true
@@ -125,13 +126,13 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 		}
 		// Beside an erased range, the table cannot tell which offsets were lost. The frame's header can, if it is intact.
 		_, headerIntact := errors.AsType[*format.BadBatchError](err)
-		headerIntact = headerIntact && s.hasErasures
+		headerIntact = headerIntact && s.HasErasures
 		i := at
 		if err == nil || headerIntact {
-			for i < len(f.table) && (f.table[i].log != h.Log || f.table[i].last < h.First) {
+			for i < len(f.table) && (f.table[i].Log != h.Log || f.table[i].Last < h.First) {
 				i++
 			}
-			if i == len(f.table) || h.First < f.table[i].first || h.Last > f.table[i].last {
+			if i == len(f.table) || h.First < f.table[i].First || h.Last > f.table[i].Last {
 				err, headerIntact = errTable, false
 			}
 		}
@@ -139,20 +140,20 @@ func (f *sortedFile) readFrames(s *scanner, accept func(*CorruptionError)) error
 		case diskio.IsIO(err):
 			return err
 		case err != nil && accept == nil:
-			return s.corruptionAt(off, err)
+			return s.CorruptionAt(off, err)
 		case headerIntact:
-			accept(s.corruptionAt(off, err))
+			accept(s.CorruptionAt(off, err))
 			skipTo(i, h.First)
 			f.holes = append(f.holes, logHole{h.Log, stored.Hole{First: h.First, Last: h.Last, File: f.id, Pos: off}})
 		case err != nil:
-			accept(s.corruptionAt(off, err))
+			accept(s.CorruptionAt(off, err))
 			if corruptFrom < 0 {
 				corruptFrom = off
 			}
-			if off, err = s.resync(off, min(f.end, s.size)); err != nil {
+			if off, err = s.Resync(off, min(f.end, s.Size)); err != nil {
 				return err
 			}
-			if off >= s.size {
+			if off >= s.Size {
 				off = f.end
 			}
 			continue
@@ -172,11 +173,11 @@ func (f *sortedFile) claim(run int) stored.Extent {
 	r, entries := &f.table[run], f.entries[run]
 	switch {
 	case !f.erasedTails[run]:
-		return stored.Extent{Log: r.log, First: r.first, Last: r.last}
+		return stored.Extent{Log: r.Log, First: r.First, Last: r.Last}
 	case len(entries) == 0:
-		return stored.Extent{Log: r.log, First: r.first, Last: r.first - 1}
+		return stored.Extent{Log: r.Log, First: r.First, Last: r.First - 1}
 	}
-	return stored.Extent{Log: r.log, First: r.first, Last: entries[len(entries)-1].Last}
+	return stored.Extent{Log: r.Log, First: r.First, Last: entries[len(entries)-1].Last}
 }
 
 // addHoles records the offsets that were lost between two intact frames: the last one of the run from, and the one that
@@ -184,7 +185,7 @@ func (f *sortedFile) claim(run int) stored.Extent {
 func (f *sortedFile) addHoles(from, to int, next offset, pos int64) {
 	for i := from; i <= to && i < len(f.table); i++ {
 		r := &f.table[i]
-		h := stored.Hole{First: r.first, Last: r.last, File: f.id, Pos: pos}
+		h := stored.Hole{First: r.First, Last: r.Last, File: f.id, Pos: pos}
 		if n := len(f.entries[i]); n > 0 {
 			h.First = f.entries[i][n-1].Last + 1
 		}
@@ -192,7 +193,7 @@ func (f *sortedFile) addHoles(from, to int, next offset, pos int64) {
 			h.Last = next - 1
 		}
 		if h.First <= h.Last {
-			f.holes = append(f.holes, logHole{r.log, h})
+			f.holes = append(f.holes, logHole{r.Log, h})
 		}
 	}
 }
@@ -200,8 +201,8 @@ func (f *sortedFile) addHoles(from, to int, next offset, pos int64) {
 var errTable = errors.New("frame is missing from the file's table")
 
 // narrowHoles limits the holes that readFrames has found to the offsets of the corrupt frames, if the trailer has those.
-func (f *sortedFile) narrowHoles(s *scanner) error {
-	listed, err := s.readTrailer(f.end)
+func (f *sortedFile) narrowHoles(s *datafile.Scanner) error {
+	listed, err := s.ReadTrailer(f.end)
 	if listed == nil {
 		return err
 	}
@@ -213,7 +214,7 @@ func (f *sortedFile) narrowHoles(s *scanner) error {
 				intact = intact[1:]
 				continue
 			}
-			f.holes = append(f.holes, logHole{f.table[i].log, stored.Hole{First: e.Base, Last: e.Last, File: f.id, Pos: int64(e.Pos) - format.FrameHeaderLen}})
+			f.holes = append(f.holes, logHole{f.table[i].Log, stored.Hole{First: e.Base, Last: e.Last, File: f.id, Pos: int64(e.Pos) - format.FrameHeaderLen}})
 		}
 	}
 	return nil

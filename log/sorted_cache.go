@@ -60,7 +60,7 @@ func (c *copyCache) takeAwaited(tasks []copyTask) (bytes int64) {
 	oldest := max(int64(c.tick.Load())-int64(bufferedHold/c.e.opts.MaintenanceInterval), 0)
 	for i := range tasks {
 		task := &tasks[i]
-		l := c.e.lookup(task.log)
+		l := c.e.lookup(task.Log)
 		if l == nil {
 			continue
 		}
@@ -69,7 +69,7 @@ func (c *copyCache) takeAwaited(tasks []copyTask) (bytes int64) {
 		if awaited > 0 {
 			l.mutableRare().lagBytes -= awaited
 		}
-		if int64(l.consumedTick) > oldest && l.consumedFrom < task.first {
+		if int64(l.consumedTick) > oldest && l.consumedFrom < task.First {
 			awaited = task.bytes
 		}
 		l.mu.Unlock()

@@ -129,7 +129,7 @@ func (b *indexChange) addSortedFile(f *sortedFile) {
 	}
 	var contents []byte
 	for _, r := range f.table {
-		contents = stored.Extent{Log: r.log, First: r.first, Last: r.last}.Append(contents)
+		contents = stored.Extent{Log: r.Log, First: r.First, Last: r.Last}.Append(contents)
 	}
 	b.SetContents(f.id, contents)
 	if len(f.holes) == 0 {
@@ -145,7 +145,7 @@ func (f *sortedFile) byLog(runs []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		for rest := runs; len(rest) > 0; {
 			n := 1
-			for n < len(rest) && f.table[rest[n]].log == f.table[rest[0]].log {
+			for n < len(rest) && f.table[rest[n]].Log == f.table[rest[0]].Log {
 				n++
 			}
 			if !yield(rest[:n]) {
@@ -172,7 +172,7 @@ type replacement struct {
 }
 
 func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error {
-	p := replacement{b: b, f: f, id: f.table[runs[0]].log, runs: runs, end: -1, rebuilding: rebuilding}
+	p := replacement{b: b, f: f, id: f.table[runs[0]].Log, runs: runs, end: -1, rebuilding: rebuilding}
 	if err := p.findReplaced(); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (b *indexChange) replace(f *sortedFile, runs []int, rebuilding bool) error 
 	for _, i := range runs {
 		end := p.end
 		if rebuilding {
-			end = f.table[i].last + 1
+			end = f.table[i].Last + 1
 		}
 		if err := p.insertRun(i, start, end); err != nil {
 			return err
@@ -208,7 +208,7 @@ func (b *indexChange) dropCleanedAborted(f *sortedFile, i int, end offset) error
 	if !r.Cleaned {
 		return nil
 	}
-	return b.dropAborted(r.log, r.first, min(r.last+1, end), f.entries[i])
+	return b.dropAborted(r.Log, r.First, min(r.Last+1, end), f.entries[i])
 }
 
 // findReplaced finds the runs to replace: those in other files that overlap the copy, and whose source WAL file is not
@@ -217,11 +217,11 @@ func (p *replacement) findReplaced() error {
 	found := map[offset]bool{} // by last offset; a run may overlap several copied ones
 	for _, i := range p.runs {
 		r := &p.f.table[i]
-		upTo := r.last + 1
+		upTo := r.Last + 1
 		if p.rebuilding {
 			upTo = 1 << 62
 		}
-		err := p.b.s.e.index.Runs(p.id, r.first, upTo, func(o *stored.Run) (bool, error) {
+		err := p.b.s.e.index.Runs(p.id, r.First, upTo, func(o *stored.Run) (bool, error) {
 			if o.File != p.f.id && o.SourceWAL <= r.SourceWAL && !found[o.Last] {
 				found[o.Last] = true
 				p.replaced = append(p.replaced, *o)
@@ -244,7 +244,7 @@ func (p *replacement) findReplaced() error {
 func (p *replacement) replaces(o *stored.Run, e *stored.Entry) bool {
 	return slices.ContainsFunc(p.runs, func(i int) bool {
 		r := &p.f.table[i]
-		return e.Base >= r.first && (e.Base <= r.last && o.SourceWAL <= r.SourceWAL || p.rebuilding && o.SourceWAL < r.SourceWAL)
+		return e.Base >= r.First && (e.Base <= r.Last && o.SourceWAL <= r.SourceWAL || p.rebuilding && o.SourceWAL < r.SourceWAL)
 	})
 }
 
@@ -252,7 +252,7 @@ func (p *replacement) replaces(o *stored.Run, e *stored.Entry) bool {
 func (p *replacement) replacesAll(o *stored.Run) bool {
 	return !p.rebuilding && slices.ContainsFunc(p.runs, func(i int) bool {
 		r := &p.f.table[i]
-		return o.Base >= r.first && o.Last <= r.last && o.SourceWAL <= r.SourceWAL
+		return o.Base >= r.First && o.Last <= r.Last && o.SourceWAL <= r.SourceWAL
 	})
 }
 
@@ -260,8 +260,8 @@ func (p *replacement) replacesAll(o *stored.Run) bool {
 // This occurs only in a rebuild, and implies that the entry was truncated there.
 func (p *replacement) truncationOffset(o *stored.Run, e *stored.Entry) offset {
 	for _, i := range p.runs {
-		if r := &p.f.table[i]; p.rebuilding && e.Base < r.first && e.Last >= r.first && o.SourceWAL <= r.SourceWAL {
-			return r.first
+		if r := &p.f.table[i]; p.rebuilding && e.Base < r.First && e.Last >= r.First && o.SourceWAL <= r.SourceWAL {
+			return r.First
 		}
 	}
 	return -1

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/diskspace"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
@@ -23,7 +24,7 @@ type sortedWriter struct {
 }
 
 // createSorted creates the file and writes its table. If it returns a writer with an error, the caller must call remove.
-func createSorted(j *job, table []sortedRun, class diskspace.Class, direct bool) (*sortedWriter, error) {
+func createSorted(j *job, table []datafile.SortedRun, class diskspace.Class, direct bool) (*sortedWriter, error) {
 	e := j.e
 	id, err := e.write.nextFileNumber()
 	if err != nil {
@@ -46,7 +47,7 @@ func createSorted(j *job, table []sortedRun, class diskspace.Class, direct bool)
 	w.append(header.Encode())
 	var body []byte
 	for i := range table {
-		body = table[i].append(body)
+		body = table[i].Append(body)
 	}
 	return w, w.addControlFrame(body)
 }
@@ -83,7 +84,7 @@ func (w *sortedWriter) add(b kafkaproto.Batch, from *format.FrameHeader) error {
 		}
 	}
 	if h.Length == 0 {
-		w.openFrame(format.FrameHeader{Kind: format.FrameData, Log: w.out.table[w.run].log, First: b.BaseOffset(), MaxTime: stored.WrittenAt(0)})
+		w.openFrame(format.FrameHeader{Kind: format.FrameData, Log: w.out.table[w.run].Log, First: b.BaseOffset(), MaxTime: stored.WrittenAt(0)})
 	}
 	w.append(b)
 	h.Length += uint32(len(b))
@@ -138,7 +139,7 @@ func (w *sortedWriter) closeFrame() error {
 // finish writes the trailer, and makes the file and its directory entry durable.
 func (w *sortedWriter) finish() (*sortedFile, error) {
 	w.out.end = w.size()
-	err := w.addControlFrame(encodeTrailer(w.out.table, w.out.entries))
+	err := w.addControlFrame(datafile.EncodeTrailer(w.out.table, w.out.entries))
 	if err == nil {
 		err = w.output.finish()
 	}

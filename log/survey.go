@@ -14,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -88,12 +89,12 @@ func (s *survey) examine(f *catalog.File) (filled, scattered bool, err error) {
 	holes := max(f.End-layout.Allocated, 0)
 	scattered = layout.Extents > freeExtents+f.End/minMeanExtentBytes || s.previous > 0 && layout.Extents > freeExtents+f.End/targetExtentBytes
 	if holes > 0 || f.Erasure.Freed > 0 {
-		list, err := readErasureList(s.e.fs.Open, path, format.SaltOf(s.e.files.directory, f.ID))
-		if err != nil || list.ranges.bytes() < f.Erasure.Listed {
+		list, err := datafile.ReadErasureList(s.e.fs.Open, path, format.SaltOf(s.e.files.directory, f.ID))
+		if err != nil || list.Ranges.Bytes() < f.Erasure.Listed {
 			return false, false, err // the scrubber has such a file rewritten
 		}
 		filled = f.Erasure.Freed-holes >= s.e.opts.CompactDeadBytes
-		smallHoles := min(holes, list.ranges.bytes()) - largeHoles(list.ranges, env.BlockSize).bytes()
+		smallHoles := min(holes, list.Ranges.Bytes()) - largeHoles(list.Ranges, env.BlockSize).Bytes()
 		scattered = scattered || smallHoles*catalog.MaxCopyPerFreed >= f.Live
 	}
 	s.extents += layout.Extents

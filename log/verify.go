@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
@@ -255,22 +256,22 @@ func (v *verifier) files(ids []uint32) error {
 		if !sealed && id < newest && !named {
 			continue // discarded by a recovery that was interrupted before it could remove the file
 		}
-		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
+		s, err := datafile.Open(v.fs.Open, v.path(id), v.directory)
 		if err != nil {
 			v.problem(err)
 			continue
 		}
-		limit := s.size
+		limit := s.Size
 		if sealed {
 			limit = info.End
 		} else if id < newest {
 			limit = end
 		}
-		bad := v.file(s, min(limit, s.size), &durable)
-		if s.size < limit {
-			bad = append(bad, s.corruptionAt(s.size, errFileShort))
+		bad := v.file(s, min(limit, s.Size), &durable)
+		if s.Size < limit {
+			bad = append(bad, s.CorruptionAt(s.Size, errFileShort))
 		}
-		s.close()
+		s.Close()
 		if !sealed {
 			open = append(open, bad...)
 			continue
@@ -304,7 +305,7 @@ func (v *verifier) sorted() error {
 		if info.Kind != format.FileSorted {
 			continue
 		}
-		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
+		s, err := datafile.Open(v.fs.Open, v.path(id), v.directory)
 		if errors.Is(err, fs.ErrNotExist) {
 			if info.Live > 0 {
 				v.problem(&CorruptionError{File: v.path(id), Detail: errFileGone.Error()})
@@ -315,11 +316,11 @@ func (v *verifier) sorted() error {
 			v.problem(err)
 			continue
 		}
-		bad := v.file(s, min(info.End, s.size), new(position))
-		if s.size < info.End {
-			bad = append(bad, s.corruptionAt(s.size, errFileShort))
+		bad := v.file(s, min(info.End, s.Size), new(position))
+		if s.Size < info.End {
+			bad = append(bad, s.CorruptionAt(s.Size, errFileShort))
 		}
-		s.close()
+		s.Close()
 		for _, c := range bad {
 			v.problem(c)
 		}
@@ -338,15 +339,15 @@ func (v *verifier) info(id uint32) *catalog.File { return cmp.Or(v.infos[id], &c
 // its end, a file may have bytes of a write that failed on a full disk.
 func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 	for _, id := range slices.Backward(ids) {
-		s, err := openScanner(v.fs.Open, v.path(id), v.directory)
+		s, err := datafile.Open(v.fs.Open, v.path(id), v.directory)
 		if err != nil {
 			if diskio.IsDisk(err) { // report it now, because it may not recur when files reads the file again
 				v.problem(err)
 			}
 			continue
 		}
-		first := s.first
-		s.close()
+		first := s.First
+		s.Close()
 		if first == nil {
 			continue
 		}
@@ -359,15 +360,15 @@ func (v *verifier) listed(ids []uint32) (newest uint32, ends map[uint32]int64) {
 	return 0, nil
 }
 
-func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*CorruptionError) {
+func (v *verifier) file(s *datafile.Scanner, limit int64, durable *position) (bad []*CorruptionError) {
 	v.report.Files++
 	v.report.Bytes += limit
-	found, err := s.checkStructure(v.info(s.id))
+	found, err := s.CheckStructure(v.info(s.ID))
 	if err != nil {
-		v.problem(fmt.Errorf("read %s: %w", s.path, err))
+		v.problem(fmt.Errorf("read %s: %w", s.Path, err))
 	}
 	for _, c := range found {
-		if c.File == s.path {
+		if c.File == s.Path {
 			bad = append(bad, c)
 		} else { // an erasure list has no torn tail
 			v.problem(c)
@@ -377,20 +378,20 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 	ends := map[stored.Extent]bool{}
 	defer v.noteTable(s, ends)
 	for off := int64(format.FileHeaderLen); off < limit; {
-		h, _, err := s.frame(off)
+		h, _, err := s.Frame(off)
 		if err != nil {
 			next, failed := limit, err
 			if !diskio.IsIO(err) {
-				next, failed = s.resync(off, limit)
+				next, failed = s.Resync(off, limit)
 			}
 			if failed != nil { // unlike invalid data, a read error is a problem at any position
-				v.problem(fmt.Errorf("read %s at %d: %w", s.path, off, failed))
+				v.problem(fmt.Errorf("read %s at %d: %w", s.Path, off, failed))
 				return bad
 			}
 			if len(bad) < maxReportedCorruptions {
-				c := s.corruptionAt(off, err)
+				c := s.CorruptionAt(off, err)
 				if next >= limit {
-					v.blank[c], _ = s.empty(off)
+					v.blank[c], _ = s.EndsAt(off)
 				}
 				bad = append(bad, c)
 			}
@@ -407,8 +408,8 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 		v.report.Frames++
 		v.report.Batches += int(h.Batches)
 		if h.Kind == format.FrameData {
-			v.frames[format.At(s.id, off+format.FrameHeaderLen)] = verified{h.Log, h.Length, h.First, h.Last, claimOf(s, &h, &line), s.kind}
-			if s.kind == format.FileSorted {
+			v.frames[format.At(s.ID, off+format.FrameHeaderLen)] = verified{h.Log, h.Length, h.First, h.Last, claimOf(s, &h, &line), s.Kind}
+			if s.Kind == format.FileSorted {
 				ends[stored.Extent{Log: h.Log, First: h.Last, Last: h.Last}] = true
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -50,34 +51,34 @@ func (e *GapError) Is(target error) bool { return target == ErrCorrupt }
 // sortedClaims summarizes the tables of all sorted files for one log.
 type sortedClaims struct {
 	cleaned    bool
-	incomplete []sortedRun // runs that were copied unfiltered, but lack their last batch
+	incomplete []datafile.SortedRun // runs that were copied unfiltered, but lack their last batch
 }
 
 // noteTable is called for each sorted file after its frames were read. ends has the last offset of each frame.
-func (v *verifier) noteTable(s *scanner, ends map[stored.Extent]bool) {
-	for _, r := range s.table {
-		c := v.claims[r.log]
+func (v *verifier) noteTable(s *datafile.Scanner, ends map[stored.Extent]bool) {
+	for _, r := range s.Table {
+		c := v.claims[r.Log]
 		if r.Cleaned {
 			c.cleaned = true
-		} else if !ends[stored.Extent{Log: r.log, First: r.last, Last: r.last}] && !s.hasErasures {
+		} else if !ends[stored.Extent{Log: r.Log, First: r.Last, Last: r.Last}] && !s.HasErasures {
 			c.incomplete = append(c.incomplete, r)
 		}
-		v.claims[r.log] = c
+		v.claims[r.Log] = c
 	}
 }
 
 // claimOf returns the lowest offset that a data frame, or its run in a sorted file, accounts for. line is the table line of the previous
 // frame.
-func claimOf(s *scanner, h *format.FrameHeader, line *int) offset {
-	if s.kind == format.FileWAL {
+func claimOf(s *datafile.Scanner, h *format.FrameHeader, line *int) offset {
+	if s.Kind == format.FileWAL {
 		if h.Gap == math.MaxUint32 {
 			return 0 // the field was too small
 		}
 		return h.First - offset(h.Gap)
 	}
-	for ; *line < len(s.table); *line++ {
-		if r := &s.table[*line]; r.log == h.Log && r.last >= h.First {
-			return r.first
+	for ; *line < len(s.Table); *line++ {
+		if r := &s.Table[*line]; r.Log == h.Log && r.Last >= h.First {
+			return r.First
 		}
 	}
 	return 0
@@ -173,8 +174,8 @@ func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 	}
 	claimed := f != nil && f.claim <= first
 	appended := claimed && f.kind == format.FileWAL
-	uncopied := func(r sortedRun) bool {
-		return r.incarnation == g.meta.Incarnation && r.last >= first && r.last <= last
+	uncopied := func(r datafile.SortedRun) bool {
+		return r.Incarnation == g.meta.Incarnation && r.Last >= first && r.Last <= last
 	}
 	evidence := ""
 	switch {

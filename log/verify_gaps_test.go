@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/catalog"
+	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -32,12 +33,12 @@ func fillForSorting(t *testing.T, e *Engine, key string, step offset) *Log {
 func loseRun(t *testing.T, e *Engine) (lost stored.Run) {
 	t.Helper()
 	j, tasks := planStep(t, e)
-	w, err := createSorted(newJob(e, catalog.JobReclaim, false), []sortedRun{tasks[0].sortedRun}, 0, false)
+	w, err := createSorted(newJob(e, catalog.JobReclaim, false), []datafile.SortedRun{tasks[0].SortedRun}, 0, false)
 	must(t, err)
 	f, err := w.finish()
 	must(t, err)
 	must(t, j.install([]*sortedFile{f}))
-	return stored.Run{Base: tasks[0].sources[0].Base, Last: tasks[0].last}
+	return stored.Run{Base: tasks[0].sources[0].Base, Last: tasks[0].Last}
 }
 
 func verifyStopped(t *testing.T, w *world, e *Engine) Report {

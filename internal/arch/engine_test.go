@@ -30,11 +30,12 @@ var lockOwners = map[string]string{
 
 // logPartImports lists the parts of the engine that each of these parts may import. None imports the engine itself.
 var logPartImports = map[string][]string{
-	"flow":    {},
-	"diskio":  {"format"},
-	"stored":  {"format", "indexkey", "varint", "leaderepoch", "producer"},
-	"catalog": {"stored", "format", "indexkey", "varint"},
-	"index":   {"catalog", "stored", "diskio", "format", "indexkey", "varint", "producer", "iosched", "parity"},
+	"flow":     {},
+	"diskio":   {"format"},
+	"stored":   {"format", "indexkey", "varint", "leaderepoch", "producer"},
+	"catalog":  {"stored", "format", "indexkey", "varint"},
+	"datafile": {"catalog", "stored", "diskio", "format", "varint"},
+	"index":    {"catalog", "stored", "diskio", "format", "indexkey", "varint", "producer", "iosched", "parity"},
 }
 
 func TestEnginePartsImportOnlyLowerParts(t *testing.T) {
