@@ -70,7 +70,8 @@ type awaitedResult struct {
 
 func (*awaitedResult) Error() string { return "the change awaits a handover" }
 
-// handoverSteps are the changes to the handovers in one decision. They take effect only if it succeeds.
+// handoverSteps are the handovers that one decision begins or awaits, and the replies that it releases. They take effect only if the decision
+// succeeds. A decision that ends or postpones a handover changes the table of handovers at once.
 type handoverSteps struct {
 	begun    map[kafkaproto.TopicPartition]*pendingHandover
 	order    []kafkaproto.TopicPartition // of begun
