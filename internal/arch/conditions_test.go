@@ -15,7 +15,7 @@ import (
 const mixedConditionsFile = "testdata/mixed_conditions.txt"
 
 // maxMixedConditionFiles is the length of that list. It may only be lowered.
-const maxMixedConditionFiles = 622
+const maxMixedConditionFiles = 675
 
 // mixedConditions returns each && that is an operand of || without parentheses.
 func mixedConditions(root ast.Node) (found []ast.Expr) {
@@ -78,7 +78,11 @@ func TestNewFilesParenthesizeMixedConditions(t *testing.T) {
 	for _, path := range exempt {
 		unused[path] = true
 	}
-	for _, s := range sources(t) {
+	all := sources(t)
+	for _, folder := range otherModules {
+		all = slices.Concat(all, parseFolder(t, folder))
+	}
+	for _, s := range all {
 		found := mixedConditions(s.file)
 		if len(found) > 0 && unused[s.path] {
 			delete(unused, s.path)

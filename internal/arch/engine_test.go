@@ -23,6 +23,7 @@ const maxEngineFieldUses = 286
 // lockOwners names the component that takes the locks of a struct besides that struct's own methods, because both are one component.
 var lockOwners = map[string]string{
 	"sealer":          "indexChange", // a change is the sealer's work in progress
+	"queue":           "newQueue()",
 	"completeReads":   "file",
 	"storeChecks":     "maintenance",
 	"indexCorruption": "Engine",
@@ -145,26 +146,24 @@ func TestComponentsUseOnlyTheirFieldsOfEngine(t *testing.T) {
 }
 
 // A Log is not a component, but the data that the components share, so each of them takes Log.mu.
+// Any mention of a mutex counts, because a pointer to it would hide the call of Lock.
 func TestComponentsTakeOnlyTheirOwnLocks(t *testing.T) {
+	var locks []string
+	for _, s := range sources(t) {
+		if s.pkg == "log" && !s.test {
+			locks = append(locks, declaredLocks(s)...)
+		}
+	}
 	inspectEngine(t, func(p *program, s source, component string, selector *ast.SelectorExpr) {
-		if !slices.Contains([]string{"Lock", "RLock", "TryLock", "Unlock", "RUnlock"}, selector.Sel.Name) {
+		owner := p.structOf(selector)
+		if !slices.Contains(locks, owner+"."+selector.Sel.Name) {
 			return
 		}
-		owner := p.structOf(selector.X)
-		if owner == "" || owner == "Log" || owner == component || lockOwners[owner] == component {
+		if owner == "Log" || owner == component || lockOwners[owner] == component {
 			return
 		}
-		if !p.isMutex(selector.X) {
-			return
-		}
-		t.Errorf("%s: %s takes a lock of %s: add a method to %s instead", s.at(selector), component, owner, owner)
+		t.Errorf("%s: %s uses a lock of %s: add a method to %s instead", s.at(selector), component, owner, owner)
 	})
-}
-
-// isMutex reports whether a field with a method Lock is a mutex, and not a file system. Package sync is not loaded, so its types are invalid.
-func (p *program) isMutex(e ast.Expr) bool {
-	_, isInterface := p.object(e).Type().Underlying().(*types.Interface)
-	return !isInterface
 }
 
 func TestEngineREADMEOrdersEveryLock(t *testing.T) {
@@ -172,12 +171,14 @@ func TestEngineREADMEOrdersEveryLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, section, _ := strings.Cut(string(readme), "\n## Locks\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	for _, s := range sources(t) {
 		if s.test || !within(s.pkg, "log") {
 			continue
 		}
 		for _, name := range declaredLocks(s) {
-			if !strings.Contains(string(readme), "`"+name+"`") {
+			if !strings.Contains(section, "`"+name+"`") {
 				t.Errorf("%s: log/README.md does not have %s in its order of locks", s.path, name)
 			}
 		}

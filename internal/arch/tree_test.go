@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 
 const module = "github.com/streambus/streambus"
 
-// source is one parsed Go file of the product (compat-tests, operator and tools hold other modules and are not among them).
+// source is one parsed Go file.
 type source struct {
 	pkg  string // folder below the module's root, "." for the root
 	path string // file below the module's root
@@ -42,26 +43,35 @@ func root(t *testing.T) string {
 	}
 }
 
+// otherModules are the folders that hold other modules than the product's.
+var otherModules = []string{"compat-tests", "operator", "tools"}
+
 // parsed caches the result of sources. The tests of this package run one at a time.
 var parsed []source
 
 // sources parses every Go file of the product that people write.
 func sources(t *testing.T) []source {
 	t.Helper()
-	if parsed != nil {
-		return parsed
+	if parsed == nil {
+		parsed = parseFolder(t, ".", otherModules...)
 	}
+	return parsed
+}
+
+// parseFolder parses the Go files that people write in a folder below the module's root, and in its subfolders other than skip.
+func parseFolder(t *testing.T, folder string, skip ...string) []source {
+	t.Helper()
 	top := root(t)
 	fset := token.NewFileSet()
 	var out []source
-	err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(filepath.Join(top, folder), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		rel, _ := filepath.Rel(top, path)
 		if d.IsDir() {
 			name := d.Name()
-			if rel != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "data" || name == "bin" || rel == "compat-tests" || rel == "operator" || rel == "tools") {
+			if rel != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "data" || name == "bin" || name == "node_modules" || slices.Contains(skip, rel)) {
 				return filepath.SkipDir
 			}
 			return nil
@@ -88,7 +98,6 @@ func sources(t *testing.T) []source {
 	if len(out) == 0 {
 		t.Fatal("no Go files found")
 	}
-	parsed = out
 	return out
 }
 
