@@ -40,6 +40,12 @@ func MovePartitions(ctx context.Context, t Target, o MovePartitionsOptions) (Mov
 	if err != nil {
 		return nil, err
 	}
+	if o.DryRun { // otherwise the controller checks
+		err = checkTargets(c, o.To)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("move partitions: %w", err)
+	}
 	now := map[topicPartition]balance.Partition{}
 	for _, p := range c.Partitions {
 		now[topicPartition{p.Topic, p.Number}] = p
@@ -73,6 +79,20 @@ func MovePartitions(ctx context.Context, t Target, o MovePartitionsOptions) (Mov
 	}
 	run := reassigner{o: o.MoveOptions, admin: admin, client: client, timeout: t.timeout(), list: list}
 	return list, run.run(ctx)
+}
+
+// checkTargets rejects the targets that the controller would. Before 4.0, Kafka shows a fenced broker only as the holder of replicas.
+func checkTargets(c balance.Cluster, targets []int32) error {
+	for i, id := range targets {
+		if slices.Contains(targets[:i], id) {
+			return fmt.Errorf("--to has broker %d twice", id)
+		}
+		listed := slices.ContainsFunc(c.Brokers, func(b balance.Broker) bool { return b.ID == id })
+		if !listed && !slices.ContainsFunc(c.Partitions, func(p balance.Partition) bool { return slices.Contains(p.Replicas, id) }) {
+			return fmt.Errorf("the cluster has no broker %d; `streambus cluster describe` lists the brokers", id)
+		}
+	}
+	return nil
 }
 
 // cancelMoves cancels reassignments, which removes the replicas that they were adding.

@@ -231,6 +231,8 @@ func TestMistakesInRequestsAreNamed(t *testing.T) {
 		"topic describe payments": "`streambus topic list`",
 
 		"topic create a --replication-factor 3":                    "only 1 broker",
+		"partition move orders --to 1,4 --dry-run":                 "has no broker 4",
+		"partition move orders --to 1,1 --dry-run":                 "has broker 1 twice",
 		"topic alter orders --partitions 1":                        "2 partition",
 		"group reset-offsets billing --topic orders --to-earliest": "stop them first; `streambus group describe billing --members`",
 		"produce orders":                                    "a record of a compacted topic needs a key",
