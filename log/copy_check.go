@@ -29,6 +29,9 @@ import (
 var (
 	// errSourcesChanged aborts a job whose plan is outdated. That is normal if a log was truncated and written again meanwhile.
 	errSourcesChanged = errors.New("the copy was discarded because its source has changed")
+	// errUnreadableRemoved aborts a job that cannot read records which their log no longer has, as after a replica has repaired itself.
+	// The index has them until their removal is sealed.
+	errUnreadableRemoved = fmt.Errorf("%w: its unreadable records were removed", errSourcesChanged)
 	// errIncompleteCopy means a bug, or an index that contradicts the files.
 	errIncompleteCopy = errors.New("the copy was discarded because it is incomplete")
 )

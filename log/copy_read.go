@@ -130,6 +130,9 @@ func (j *job) flush(each batchFunc) error {
 			continue // the file was unlinked since the lookup; checkCopies confirms that its records are dead
 		}
 		if err != nil {
+			if j.isRemoved(f.task.Log, &f.Entry) {
+				return errUnreadableRemoved
+			}
 			return j.e.rewrite.faults.noteUnreadable(f.task.Log, f.File, err)
 		}
 		if h.MaxTime, err = j.e.files.resolveTime(f.File, h.MaxTime); err != nil {
@@ -143,6 +146,12 @@ func (j *job) flush(each batchFunc) error {
 		}
 	}
 	return nil
+}
+
+// isRemoved reports whether a log has lost records of an entry, by a truncation or a deletion that the index may not have yet.
+func (j *job) isRemoved(id tp, e *stored.Entry) bool {
+	l := j.e.lookup(id)
+	return l == nil || logEntry{l, *e}.isOutdated()
 }
 
 // verified returns the payload of a frame after verifying its checksums, and sets h. Otherwise corrupt bytes would get a valid checksum in

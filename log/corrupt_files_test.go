@@ -312,6 +312,40 @@ func TestFileIsReplacedAfterItsCorruptRecordsAreFetchedAgain(t *testing.T) {
 	})
 }
 
+// An idle directory fills no WAL file, so its index keeps the removed records unless the rewriter has the removal sealed.
+func TestFileIsReplacedOnAnIdleDirectoryAfterItsCorruptRecordsAreRemoved(t *testing.T) {
+	t.Parallel()
+	for name, remove := range map[string]func(*testing.T, *Log){
+		"truncated": func(t *testing.T, l *Log) { must(t, l.Truncate(3)) },
+		"deleted":   func(t *testing.T, l *Log) { must(t, l.AdvanceStart(4)) },
+		"fetched again": func(t *testing.T, l *Log) {
+			must(t, l.Truncate(3))
+			mustAppend(t, l, spec{size: 20_000})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testwait.Bubble(t, func(t *testing.T) {
+				f := newSharedFile(t, 20_000)
+				flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 3).Pos)+100))
+				scrubbed(t, f.w, f.e)
+				remove(t, f.removed)
+				want := contents(t, f.e)
+				must(t, f.e.Compact())
+				runJobs(t, f.e)
+				if faults := f.e.FileFaults(); len(faults.Corrupt) > 0 {
+					t.Errorf("%v are still corrupt", faults.Corrupt)
+				}
+				if f.e.rewrite.faults.isCorrupt(f.removed) {
+					t.Error("the log is excluded from compaction by key")
+				}
+				closeEngine(t, f.e)
+				inOrder(t, name, f.w)
+				mustEqual(t, name, contents(t, f.w.crashed(true).open(manual)), want)
+			})
+		})
+	}
+}
+
 func TestOnlyLastingReadErrorsMarkAFile(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {

@@ -159,11 +159,17 @@ func (j *job) linkedEntry(m *copyTask, ent *stored.Entry, each batchFunc) error 
 				m.sourceOf(ent).handled += int64(p.Length) // it has no offsets that are still part of the log
 				return nil
 			}
+			if j.isRemoved(m.Log, ent) {
+				return errUnreadableRemoved
+			}
 			return j.e.rewrite.faults.noteCorrupt(m.Log, j.e.linked.corruptionError(p))
 		})
 	}
 	if errors.Is(err, diskio.ErrUnlinked) {
 		return nil // its records are dead
+	}
+	if diskio.IsIO(err) && j.isRemoved(m.Log, ent) {
+		return errUnreadableRemoved
 	}
 	if diskio.IsIO(err) {
 		j.e.files.reportLoss(ent.File, 0, int64(ent.Length), err)

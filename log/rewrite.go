@@ -386,6 +386,11 @@ func (c *rewriter) perform(s *catalog.Step, background bool) error {
 		err = c.e.seal.settle(plan.settled)
 	}
 	switch {
+	case errors.Is(err, errUnreadableRemoved):
+		err = c.e.sealActive() // which an idle directory would not do by itself; a later step plans again
+		if err != nil {
+			return err
+		}
 	case errors.Is(err, errSourcesChanged):
 		c.report("reclaim space or sort records", err) // a later step plans again
 	case err != nil:
