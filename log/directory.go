@@ -245,7 +245,7 @@ func (d *Directory) MarkForked() error {
 	return d.store(m)
 }
 
-// stored.IndexVersion returns the version that the directory's index has.
+// indexVersion returns the version that the directory's index has.
 func (d *Directory) indexVersion() uint64 {
 	if d.Imported() {
 		return stored.ImportedIndexVersion

@@ -77,11 +77,11 @@
 //	Log state       checkpoint, transactions, repair*
 //	Files           control (record bodies), position, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), seal* (from memory to internal/index), index_parity
-//	Scheduling      background (the tasks), file_removal
+//	Scheduling      background (the tasks), jobs (their progress), file_removal
 //	Rewriting       rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
 //	Deleting        retain*, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_agreement, index_rebuild, doubt
-//	Corruption      check, read_errors, scrub*, corrupt_files, holes, verify*, dump
+//	Corruption      check, read_errors, scrub*, corrupt_files, holes*, verify*, dump
 //	Tiered storage  tiered*, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //

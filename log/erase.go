@@ -32,7 +32,7 @@ package log
 // At the deletion deadline they are overwritten with zeros, which takes a read and a write each, unless a copy is worth its cost. Where
 // remnants are many, expired records get a delay (expiry.go), by the end of which their file is usually gone.
 //
-// Erasure is an optimization. Whatever it leaves is copied (picker.go): small ranges, frames that are partly live, and files on which it fails.
+// Erasure is an optimization. Whatever it leaves is copied (catalog.Picker): small ranges, frames that are partly live, and files on which it fails.
 
 import (
 	"cmp"

@@ -107,7 +107,7 @@ func (x *erasure) checkLogStart(id tp, e *stored.Entry) error {
 	return err
 }
 
-// stored.FrameMap returns the file's frame map. If the index has none, it reads the whole file, once.
+// frameMap returns the file's frame map. If the index has none, it reads the whole file, once.
 func (x *erasure) frameMap(f *file) (frames stored.FrameMap, err error) {
 	frames, found, err := x.e.index.Frames(f.id)
 	if found || err != nil {

@@ -19,7 +19,7 @@ func (l *modelLog) linkOf(b modelBatch) (modelLink, bool) {
 	return l.links[i], true
 }
 
-// firstLinked is index.FirstSegment for a log that begins with an imported segment.
+// firstLinked is firstSegment for a log that begins with an imported segment.
 func (l *modelLog) firstLinked(k modelLink) (n int, s modelSegment, newest int64) {
 	for ; n < len(l.batches) && l.batches[n].last <= k.last; n++ {
 		s.bytes += l.batches[n].bytes

@@ -108,7 +108,7 @@ func (l *modelLog) advance(to offset) {
 	l.dropLinks()
 }
 
-// index.FirstSegment is how many batches the first segment has.
+// firstSegment is how many batches the first segment has.
 func (l *modelLog) firstSegment(cfg *LogConfig) (n int, s modelSegment, newest int64) {
 	if k, ok := l.linkOf(l.batches[0]); ok {
 		return l.firstLinked(k)

@@ -131,7 +131,7 @@ func (u *unlinker) createdByStart(f catalog.File) bool {
 	return s.First != nil && s.First.Reason == format.EndRecovered
 }
 
-// index.Open opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
+// openIndex opens the index and loads its metadata about logs and files. It replaces a corrupt index with an empty one,
 // which the replay of all files then rebuilds.
 func (e *Engine) openIndex(ids, sorted []uint32) (stored.EngineState, error) {
 	reason, err := e.fs.ReadFile(filepath.Join(e.dir, rebuildMarker))

@@ -2,7 +2,7 @@ package log
 
 // How a rebuild truncates a log within a frame that is erased, but not listed
 //
-// If the erasure list of a sorted file is corrupt, missing or outdated, the trailer yields entries for erased frames too (readTrailer). They are
+// If the erasure list of a sorted file is corrupt, missing or outdated, the trailer yields entries for erased frames too (ReadTrailer). They are
 // dead, so later records remove them again. But the log may have been truncated within such a frame while the frame was still live. Replaying
 // that truncation needs the batch boundaries, which are gone.
 //

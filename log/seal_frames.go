@@ -48,7 +48,7 @@ func (b *indexChange) setFrameMap(captures []*capture) {
 	}
 }
 
-// stored.FrameMap returns the frame map of a sorted file.
+// frameMap returns the frame map of a sorted file.
 func (f *sortedFile) frameMap() (frames stored.FrameMap) {
 	for i := range f.table {
 		frames.Add(f.table[i].Log, f.entries[i]...)

@@ -20,7 +20,7 @@ import (
 // after records are copied to other files, and on each replica. Kafka starts a new segment with a batch
 // (LogSegment.shouldRoll) if
 //
-//   - the segment would grow beyond stored.Segment.Bytes with it, or
+//   - the segment would grow beyond segment.bytes with it, or
 //   - its largest timestamp is more than segment.ms above that of the segment's first batch, or
 //   - its offsets are more than 2^31-1 above the segment's base offset.
 //

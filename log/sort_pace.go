@@ -171,7 +171,7 @@ func (c *rewriter) maxStepBytes() int64 {
 	return max(sortStepFiles*o.SortedFileBytes, sortStepWALFiles*min(o.FileBytes, o.SortedFileBytes))
 }
 
-// catalog.SortInputs must be called without sealer.mu.
+// sortInputs must be called without sealer.mu.
 func (c *rewriter) sortInputs() catalog.SortInputs {
 	e := c.e
 	in := catalog.SortInputs{

@@ -18,7 +18,7 @@ type Catalog struct {
 
 	Erasure  bool              // see Engine.EnableErasure
 	Unlinked map[uint32]bool   // files that are gone from the disk, but still in the index
-	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again; see seconds
+	retryAt  map[uint32]uint32 // when each postponed file becomes a candidate again; see Seconds
 	mustCopy map[uint32]bool   // files that erasure has refused since their last change
 	SortAt   map[uint32]uint32 // like retryAt, for DeferSorting; 0 after that time
 
@@ -39,7 +39,7 @@ type Catalog struct {
 	reclaimable  deadQueue // all others, ranked by their share of live bytes
 
 	Live, Dead      int64
-	waitingDead     int64 // the part of dead in files that are postponed, or leave the disk only as a whole
+	waitingDead     int64 // the part of Dead in files that are postponed, or leave the disk only as a whole
 	PostponedDead   int64 // the first of those
 	mostlyDeadLive  int64 // live bytes of the reclaimable files that are mostly dead
 	unsortedBytes   int64 // of level 0
@@ -216,7 +216,7 @@ func (c *Catalog) DeferSorting(id uint32, until time.Time) bool {
 	return true
 }
 
-// ResumeSorting is resume for DeferSorting.
+// ResumeSorting is Resume for DeferSorting.
 func (c *Catalog) ResumeSorting(until time.Time) {
 	for range c.expiring.CountUpTo(until) {
 		id := uint32(c.expiring[0])

@@ -149,7 +149,7 @@ func (x *Index) get(key []byte) (v []byte, err error) {
 	return v, readError(err)
 }
 
-// stored.EngineState returns the zero value for an empty index.
+// EngineState returns the zero value for an empty index.
 func (x *Index) EngineState() (state stored.EngineState, err error) {
 	v, err := x.get([]byte{indexkey.Engine})
 	if err == nil && v != nil {

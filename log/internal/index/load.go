@@ -78,7 +78,7 @@ func (x *Index) LoadLogs(each func(tp, *stored.Meta)) error {
 	})
 }
 
-// LoadDeletedPrefixes calls each with the arguments of every setDeletedPrefix.
+// LoadDeletedPrefixes calls each with the arguments of every SetDeletedPrefix.
 func (x *Index) LoadDeletedPrefixes(each func(id tp, start offset, prefix *stored.Segment)) error {
 	return x.scanLogs(indexkey.Segment, func(id tp, v []byte) error {
 		if len(v) != 8+stored.SegmentLen {
