@@ -117,7 +117,9 @@ func TestInvalidFrames(t *testing.T) {
 	before := memory(t, b.pid(), "VmRSS")
 	for i, c := range impossibleFrames() {
 		t.Run(c.name, func(t *testing.T) {
-			conn, err := net.Dial("tcp", b.addr)
+			// A host gets one log line in 10 seconds, so each frame comes from another loopback address.
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+i))}}
+			conn, err := dialer.Dial("tcp", b.addr)
 			if err != nil {
 				t.Fatal(err)
 			}
