@@ -69,7 +69,7 @@ func toolsOfStreamsGroups(t *testing.T, x *toolbox) {
 	if out := x.run(t, tool(streamsCommand+"--describe --group application --members")); !strings.Contains(squeeze(out), "application member-1 process-1 kgo ACTIVE: 0:[0,1]") {
 		t.Errorf("the member does not show as it is:\n%s", out)
 	}
-	run("list --type streams", "application streams Stable streams "+x.node(t)+" 2")
+	run("list --type streams", "application streams Stable streams "+x.node(t)+" 2 ...") // the diagnosis follows
 	run("describe application", "streamed 0 1 3 2 member-1 ...", "streamed 1 2 2 0 member-1 ...")
 	run("describe application --members", "member-1 - /127.0.0.1 kgo 2 0_0 0_1 -")
 	if out, err := ours.run("group reset-offsets application --topic streamed --to-earliest --execute"); err == nil || !strings.Contains(err.Error(), "its state is Stable with 1 members") {
