@@ -1,5 +1,5 @@
-// Package gunzip is a fast path for the gzip data that producers usually send: one member (RFC 1952) without optional header fields, whose
-// DEFLATE blocks (RFC 1951) have complete Huffman codes. It decodes from one slice into another, so unlike a streaming decoder it needs
+// Package gunzip is a fast path for the gzip data that producers usually send: one member (RFC 1952) without optional header fields, with
+// DEFLATE blocks (RFC 1951). It decodes from one slice into another, so unlike a streaming decoder it needs
 // no window and reads its input eight bytes at a time.
 //
 // It accepts only valid data, but not all of it. Callers pass what it declines to a general decoder, which also reports the errors.
@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 	"sync"
 )
 
@@ -133,8 +134,19 @@ func (d *decoder) readCodes() bool {
 			lengths = append(lengths, length)
 		}
 	}
-	return len(lengths) == literals+distances &&
-		d.literals.build(lengths[:literals], literalSymbols) && d.distances.build(lengths[literals:], distanceSymbols)
+	if len(lengths) != literals+distances || !d.literals.build(lengths[:literals], literalSymbols) {
+		return false
+	}
+	// A block with one distance, or none, has an incomplete code for them. The two invalid symbols complete it.
+	var padded [maxDistances + 2]uint8
+	copy(padded[:], lengths[literals:])
+	for invalid := maxDistances; !d.distances.build(padded[:], distanceSymbols); invalid++ {
+		if invalid == len(padded) || slices.Max(padded[:]) > 1 {
+			return false
+		}
+		padded[invalid] = 1
+	}
+	return true
 }
 
 // symbols decodes literals and matches up to the end of the block.
