@@ -3,12 +3,13 @@ package proxy
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,18 +59,14 @@ func reserve(r *http.Request, size, elements int) error {
 	return nil
 }
 
+// strictJSON accepts what package json's version 1 does, except unknown fields. Its errors have the position of the value.
+var strictJSON = jsonv2.JoinOptions(json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false), jsonv2.RejectUnknownMembers(true))
+
 // decodeStrictly decodes JSON into v, and rejects fields that v lacks. It validates a checkedBody.
 func decodeStrictly(text []byte, v any) error {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(v); err != nil {
-		if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok { // the error has no type
-			return unprocessable("Unrecognized field: %.100s", strings.Trim(name, `"`))
-		}
-		if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
-			return badRequest("malformed JSON: the field %s cannot be %.100s", mismatch.Field, mismatch.Value)
-		}
-		return badRequest("malformed JSON: %.200v", err)
+	decoder := jsontext.NewDecoder(bytes.NewBuffer(text), strictJSON)
+	if err := jsonv2.UnmarshalDecode(decoder, v, strictJSON); err != nil {
+		return decodingError(err)
 	}
 	if len(bytes.TrimLeft(text[decoder.InputOffset():], jsonSpace)) > 0 {
 		return badRequest("malformed JSON: data follows the top-level value")
@@ -78,6 +75,41 @@ func decodeStrictly(text []byte, v any) error {
 		return body.check()
 	}
 	return nil
+}
+
+func decodingError(err error) error {
+	mismatch, ok := errors.AsType[*jsonv2.SemanticError](err)
+	switch {
+	case !ok:
+		return badRequest("malformed JSON: %.200s", strings.TrimPrefix(err.Error(), "jsontext: "))
+	case errors.Is(err, jsonv2.ErrUnknownName):
+		return unprocessable("Unrecognized field: %.100s", mismatch.JSONPointer.LastToken())
+	}
+	subject := "the top-level value"
+	if mismatch.JSONPointer != "" {
+		subject = "the field " + fieldPath(mismatch.JSONPointer)
+	}
+	if mismatch.Err != nil {
+		return badRequest("malformed JSON: %s is invalid: %.100v", subject, mismatch.Err)
+	}
+	return badRequest("malformed JSON: %s cannot be %s", subject, kindNames[mismatch.JSONKind])
+}
+
+var kindNames = map[jsontext.Kind]string{
+	'n': "null", 't': "a boolean", 'f': "a boolean", '"': "a string", '0': "a number", '{': "an object", '[': "an array",
+}
+
+// fieldPath writes a pointer as in records[0].partition.
+func fieldPath(pointer jsontext.Pointer) string {
+	var path string
+	for token := range pointer.Tokens() {
+		if _, err := strconv.Atoi(token); err == nil {
+			path += "[" + token + "]"
+		} else {
+			path += "." + token
+		}
+	}
+	return strings.TrimPrefix(path, ".")
 }
 
 // withoutBody rejects the fields of a body that is sent to an endpoint without one.
@@ -147,7 +179,7 @@ func (n *integer[T]) UnmarshalJSON(b []byte) error {
 	whole, fraction, _ := strings.Cut(strings.Trim(string(b), `" `), ".")
 	parsed, err := strconv.ParseInt(whole, 10, 64)
 	if err != nil || int64(T(parsed)) != parsed || strings.Trim(fraction, "0") != "" {
-		return &json.UnmarshalTypeError{Value: fmt.Sprintf("%.40s: expected an integer (%T)", b, n.value), Type: reflect.TypeFor[T]()}
+		return fmt.Errorf("%.40s is not an integer (%T)", b, n.value)
 	}
 	n.value = T(parsed)
 	return nil
