@@ -75,9 +75,9 @@ bin/completion.bash: build
 	@'$(BIN)' completion bash >$@
 
 # Tools run at a pinned version and stay out of go.mod, which programs that embed StreamBus inherit.
-GORELEASER  ?= go run github.com/goreleaser/goreleaser/v2@v2.15.1
+GORELEASER  ?= go run github.com/goreleaser/goreleaser/v2@v2.20.7
 ACTIONLINT  ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.10.0
+GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 .PHONY: release-snapshot
 release-snapshot: bin/completion.bash ## Build the archives, packages and checksums of a release into bin/dist, without publishing

@@ -126,20 +126,20 @@ func TestAuditNamesEachChange(t *testing.T) {
 		lines := events()
 		const acl = `pay,User:carol DENY WRITE on PREFIXED TOPIC "pay" for User:carol from *`
 		expectEvents(t, lines, map[string]int{
-			"validated CreateTopics dry partitions=2":                                                     1,
-			"changed CreateTopics":                                                                        0,
-			"changed Metadata auto topic created":                                                         1,
-			`changed IncrementalAlterConfigs t,retention.ms SET TOPIC retention.ms="5000"`:                1,
-			"changed IncrementalAlterConfigs 1,listener.name.a.ssl.key.password":                          1,
-			"changed CreateAcls " + acl:                                                                   1,
-			"changed DeleteAcls " + acl:                                                                   1,
+			"validated CreateTopics dry partitions=2": 1,
+			"changed CreateTopics":                    0,
+			"changed Metadata auto topic created":     1,
+			`changed IncrementalAlterConfigs t,retention.ms SET TOPIC retention.ms="5000"`: 1,
+			"changed IncrementalAlterConfigs 1,listener.name.a.ssl.key.password":           1,
+			"changed CreateAcls " + acl: 1,
+			"changed DeleteAcls " + acl: 1,
 			`changed AlterClientQuotas bob SET user="bob",client-id=<default> producer_byte_rate=1000000`: 1,
-			"changed LeaveGroup g":                                                                        1,
-			"changed OffsetCommit g,t partition 0 offset 7":                                               maxRecordedCommits,
-			"changed DeleteTopics missing0 " + kafkaproto.ErrUnknownTopicOrPartition.Name:                 1,
-			"changed DeleteTopics missing":                                                                100,
-			"changed DeleteTopics byid":                                                                   120,
-			"omitted changed":                                                                             1,
+			"changed LeaveGroup g":                          1,
+			"changed OffsetCommit g,t partition 0 offset 7": maxRecordedCommits,
+			"changed DeleteTopics missing0 " + kafkaproto.ErrUnknownTopicOrPartition.Name: 1,
+			"changed DeleteTopics missing": 100,
+			"changed DeleteTopics byid":    120,
+			"omitted changed":              1,
 		})
 		if strings.Contains(fmt.Sprint(lines), "s3cret") {
 			t.Error("the audit log has a password")

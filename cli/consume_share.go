@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -47,8 +46,6 @@ func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 // surplus would count toward the group's delivery limit, although those records were never processed.
 func (s *shareConsumer) join(ctx context.Context, t Target) error {
 	opts := []kgo.Opt{kgo.ShareGroup(s.o.Group), kgo.ConsumeTopics(s.o.Topics...), kgo.FetchMaxWait(500 * time.Millisecond), kgo.ShareAckCallback(s.acknowledged)}
-	s.decompressor = &shareDecompressor{Decompressor: kgo.DefaultDecompressor()}
-	opts = append(opts, kgo.WithDecompressor(s.decompressor))
 	if s.maxRecords = maxShareRecords; s.o.Count > 0 {
 		s.maxRecords = min(s.maxRecords, s.o.Count-s.summary.Records)
 		opts = append(opts, kgo.ShareMaxRecords(int32(s.maxRecords)), kgo.ShareMaxRecordsStrict())
@@ -78,24 +75,6 @@ type shareConsumer struct {
 	summary    ConsumeSummary
 	maxRecords int64 // per fetch
 	ackErr     error // the first failed acknowledgement; kgo's callback may set it until FlushAcks returns
-
-	decompressor *shareDecompressor
-}
-
-// shareDecompressor turns a failure into a batch without records. kgo ignores a decompression error that follows other records, and
-// acknowledges all later offsets of the response as gaps, which discards good records. For an empty batch, it releases them and reports an error.
-type shareDecompressor struct {
-	kgo.Decompressor
-	failure atomic.Pointer[error]
-}
-
-func (d *shareDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	records, err := d.Decompressor.Decompress(src, codec)
-	if err != nil {
-		d.failure.Store(new(fmt.Errorf("cannot decompress a batch: %w", err)))
-		return nil, nil
-	}
-	return records, nil
 }
 
 func (s *shareConsumer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
@@ -125,9 +104,6 @@ func (s *shareConsumer) run(ctx context.Context) error {
 			return err
 		}
 		for _, e := range fetches.Errors() {
-			if cause := s.decompressor.failure.Load(); cause != nil && e.Topic != "" {
-				e.Err = fmt.Errorf("%w: %w", *cause, e.Err)
-			}
 			if err := fatalInGroup(e); err != nil {
 				return fmt.Errorf("consume as member of share group %s: %w", s.o.Group, err)
 			}

@@ -27,9 +27,13 @@ func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	o.Topics = []string{"jobs"}
 	o.Template = `%s\n`
 	var out strings.Builder
-	_, err := ConsumeShare(ctx, target, o, &out)
-	if out.String() != "good\ngood\ngood\n" || err == nil || !strings.Contains(err.Error(), "gzip") {
-		t.Errorf("printed %q, %v", out.String(), err)
+	for attempt := 0; attempt < 4 && out.Len() == 0; attempt++ { // kgo may report the error first, and then releases the good records
+		if _, err := ConsumeShare(ctx, target, o, &out); err == nil || !strings.Contains(err.Error(), "gzip") {
+			t.Fatalf("the unreadable batch is reported as %v", err)
+		}
+	}
+	if out.String() != strings.Repeat("good\n", 2*badbatch.Offsets) {
+		t.Errorf("printed %q, want the batches before and after the unreadable one", out.String())
 	}
 	offsets, err := sharePartitions(t.Context(), kadm.NewClient(scanner.client), "workers")
 	if start := offsets[topicPartition{"jobs", 0}].StartOffset; err != nil || start != 3 {

@@ -20,7 +20,7 @@ type objectStore struct {
 var objectStores = []objectStore{
 	{
 		name:    "versitygw",
-		install: `GOBIN="$DIR" go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`,
+		install: `GOBIN="$DIR" go install github.com/versity/versitygw/cmd/versitygw@v1.12.0`,
 		command: `exec ./versitygw --port 127.0.0.1:$PORT --access access --secret s3cret posix "$DATA"`,
 		url:     "s3://bucket/pre/fix?region=us-east-1&path-style=true&endpoint=http://127.0.0.1:PORT",
 		env:     []string{"AWS_ACCESS_KEY_ID=access", "AWS_SECRET_ACCESS_KEY=s3cret", "OBJSTORE_FOLDERS=1"},

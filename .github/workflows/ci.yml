@@ -32,7 +32,7 @@ jobs:
       - &setup-go
         uses: actions/setup-go@v6
         with:
-          go-version: "1.26.x"
+          go-version: "1.27.x"
           check-latest: true
       # Root installs the clients.
       - run: sudo env "PATH=$PATH" CI=true make ${{ matrix.stage }}
@@ -54,7 +54,7 @@ jobs:
       - *setup-go
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: make site
         env:
           SITE_BASE: ${{ vars.SITE_BASE }}

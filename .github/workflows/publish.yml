@@ -30,7 +30,7 @@ jobs:
         run: test "$GITHUB_REF_NAME" = "v$(cat cmd/streambus/VERSION)" && deploy/publish.sh check
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.x"
+          go-version: "1.27.x"
           check-latest: true
       - &login
         run: printenv PASSWORD | docker login --username "$USERNAME" --password-stdin "${REGISTRY%%/*}" # helm uses this login too

@@ -116,6 +116,25 @@ func TestQuotedDecimalsAreFoundInUnions(t *testing.T) {
 	}
 }
 
+func TestUnionBranchesAreChosenByTagOrOrder(t *testing.T) {
+	event := mustParse(t, Avro, `{"type":"record","name":"Event","fields":[{"name":"v","aliases":["was"],"type":["null",
+		{"type":"enum","name":"shop.Color","symbols":["RED"]},
+		{"type":"record","name":"shop.Paid","fields":[{"name":"id","type":"int"}]},
+		{"type":"record","name":"shop.Noted","fields":[{"name":"note","type":"string"}]},
+		{"type":"record","name":"bank.Noted","fields":[{"name":"note","type":"string"}]},
+		{"type":"record","name":"bank.Sent","fields":[{"name":"id","type":"int"}]}]}]}`)
+	const rejected = ""
+	for text, want := range map[string]string{
+		`{"v":{"Color":"RED"}}`: "0200", `{"v":{"id":1}}`: "0402", `{"v":{"Sent":{"id":1}}}`: "0a02", `{"was":{"Sent":{"id":1}}}`: "0a02",
+		`{"v":{"bank.Noted":{"note":""}}}`: "0800", `{"v":{"Noted":{"note":""}}}`: rejected, `{"v":{"note":""}}`: rejected,
+	} {
+		data, err := event.Encode([]byte(text), "")
+		if got := fmt.Sprintf("%x", data); got != want || (err != nil) != (want == rejected) {
+			t.Errorf("%s is encoded as %s, want %s: %v", text, got, want, err)
+		}
+	}
+}
+
 func TestExamplesMatchTheirSchemas(t *testing.T) {
 	avro, protobuf, json := editedSchemas(t)
 	equal(t, "messages", fmt.Sprint(protobuf.Messages()), "[shop.Order shop.Order.Line]")

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/big"
-	"slices"
 	"strings"
 
 	"github.com/twmb/avro"
@@ -91,68 +90,10 @@ func decimalNumber(n *node, encoded string) any {
 
 // replaceDecimals replaces the strings that stand for decimals within a JSON value of type n. It modifies the value.
 func replaceDecimals(n *node, value any, replace func(*node, string) any) any {
-	if n.kind == kindUnion {
-		return replaceInUnion(n, value, replace)
-	}
-	switch v := value.(type) {
-	case string:
-		if n.isDecimal() {
-			return replace(n, v)
+	return transform(n, value, func(n *node, value any) any {
+		if text, ok := value.(string); ok && n.isDecimal() {
+			return replace(n, text)
 		}
-	case []any:
-		for i := 0; i < len(v) && n.kind == kindArray; i++ {
-			v[i] = replaceDecimals(n.element, v[i], replace)
-		}
-	case jsontree.Object:
-		for i, m := range v {
-			if f := n.fieldsByName[m.Key]; f != nil {
-				v[i].Value = replaceDecimals(f.typ, m.Value, replace)
-			} else if n.kind == kindMap {
-				v[i].Value = replaceDecimals(n.element, m.Value, replace)
-			}
-		}
-	}
-	return value
-}
-
-// replaceInUnion follows a union's tag, or else the first branch that has the shape of the value, like Encode.
-func replaceInUnion(n *node, value any, replace func(*node, string) any) any {
-	if object, ok := value.(jsontree.Object); ok && len(object) == 1 {
-		tag := object[0].Key
-		i := slices.IndexFunc(n.branches, func(branch *node) bool { return branch.tag() == tag })
-		if i < 0 {
-			i = slices.IndexFunc(n.branches, func(branch *node) bool { return tag != "" && branch.name.simple == tag })
-		}
-		if i >= 0 {
-			object[0].Value = replaceDecimals(n.branches[i], object[0].Value, replace)
-			return object
-		}
-	}
-	for _, branch := range n.branches {
-		if branch.hasShapeOf(value) {
-			return replaceDecimals(branch, value, replace)
-		}
-	}
-	return value
-}
-
-// hasShapeOf reports whether a string, array or object may be a value of the type. It does not look at nested values.
-func (n *node) hasShapeOf(value any) bool {
-	switch v := value.(type) {
-	case string:
-		return n.kind == "string" || n.kind == "bytes" || n.isDecimal() || slices.Contains(n.symbols, v)
-	case []any:
-		return n.kind == kindArray
-	case jsontree.Object:
-		return n.kind == kindMap || n.kind == kindRecord
-	}
-	return false
-}
-
-// tag names a type as the branch of a union.
-func (n *node) tag() string {
-	if n.name.simple != "" {
-		return n.name.String()
-	}
-	return string(n.kind)
+		return value
+	})
 }

@@ -108,6 +108,10 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 	if meterJSON(budget, s.root, tree); budget.Err() != nil {
 		return nil, limit.ErrValue
 	}
+	tree, changed := tagUnions(s.root, tree)
+	if changed {
+		text = []byte(jsontree.Print(tree))
+	}
 	var value any
 	if err := codec.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
 		return nil, err
