@@ -119,14 +119,22 @@ API_RELEASE := 5a60110d
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
 
+# The manual shows these packages. All other Go names may change.
+PUBLIC  := embedded embedded/streambustest admin/api/streambus/v1
+APIDIFF ?= go run golang.org/x/exp/cmd/apidiff@v0.0.0-20260813180055-c1d0aacb2297
+
+# apidiff succeeds even if it reports changes.
 .PHONY: api-check
-api-check: ## Fail if the exported Go API is incompatible with the last release, or has additions that are not listed
-	cd tools/apicheck && $(CHECK_TEST) . && go run . $(API_RELEASE).txtar.gz additions.txt ../..
+api-check: ## Fail if a public Go package is incompatible with the last release
+	@for p in $(PUBLIC); do \
+	  changes="$$($(APIDIFF) -incompatible test/api/$(API_RELEASE)/$${p##*/} ./$$p)"; \
+	  [ -z "$$changes" ] || { echo "$$p: $$changes" >&2; exit 1; }; \
+	done
 
 .PHONY: api-baseline
-api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that commit)
-	dir="$$(mktemp -d)"; trap 'rm -rf "$$dir"' EXIT; git archive $(API_RELEASE) | tar -xC "$$dir" && \
-	  go -C tools/apicheck run . -write $(API_RELEASE).txtar.gz "$$dir"
+api-baseline: ## Record the public Go packages of API_RELEASE for api-check (needs that commit)
+	dir="$$(mktemp -d)"; trap 'rm -rf "$$dir"' EXIT; git archive $(API_RELEASE) | tar -xC "$$dir"; mkdir -p test/api/$(API_RELEASE); \
+	  for p in $(PUBLIC); do (cd "$$dir" && $(APIDIFF) -w '$(CURDIR)'/test/api/$(API_RELEASE)/$${p##*/} ./$$p); done
 
 .PHONY: cluster
 cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C stops them)
@@ -295,9 +303,8 @@ check: api-check workflow-check ## Format, vet, staticcheck, type check for macO
 	cd compat-tests/drivers/containers/go && go vet ./...
 	cd compat-tests/helm && go vet -tags=apiserver ./...
 	cd operator && go vet ./...
-	cd tools/apicheck && go vet ./...
 	cd tools/typecheck && go vet ./...
-	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding operator tools/apicheck tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
+	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding operator tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
 	tool="$$(go tool -n staticcheck)"; cd compat-tests && "$$tool" -tags=kubernetes ./kubernetes
 	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 

@@ -200,13 +200,4 @@ type Options struct {
 	OffsetRetention  time.Duration // offsets.retention.minutes
 	RetentionCheck   time.Duration // offsets.retention.check.interval.ms
 	MaxBatchBytes    int           // max batch size of the log; 0 means slightly less than Kafka's default
-
-	// Deprecated: Use Classic.InitialRebalanceDelay.
-	InitialRebalanceDelay time.Duration
-	// Deprecated: Use Classic.MinSessionTimeout.
-	MinSessionTimeout time.Duration
-	// Deprecated: Use Classic.MaxSessionTimeout.
-	MaxSessionTimeout time.Duration
-	// Deprecated: Use Classic.MaxSize.
-	MaxSize int
 }

@@ -38,7 +38,6 @@ func New(o Options) *Machine {
 
 // Configure sets the options for subsequent steps.
 func (m *Machine) Configure(o Options) {
-	o.applyDeprecated()
 	m.o, m.consumer.Options, m.step.BatchBytes = o, o.Consumer, defaultBatchBytes
 	m.consumer.ClassicMaxSize, m.share.Options, m.streams.Options = o.Classic.MaxSize, o.Share, o.Streams
 	if o.MaxBatchBytes > 0 {

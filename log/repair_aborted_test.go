@@ -110,6 +110,6 @@ func TestCorruptMarkerKeepsTransactionAborted(t *testing.T) {
 	span := read.Spans[0]
 	flipBit(w, span.File.Name(), 8*(span.Pos+kafkaproto.BatchHeaderLen)-1) // the record count becomes 0
 	read.Release()
-	Repair(l)
+	l.repairTransactions(true)
 	wantAborted(t, 1)("after the repair", l)
 }

@@ -42,10 +42,10 @@ func TestTruncationReopensOnlyTransactionsWithBatches(t *testing.T) {
 				}
 				check("truncated", l)
 				crashed := crashWithTornTail(t, w, e)
-				Repair(l)
+				l.repairTransactions(true)
 				check("repaired", l)
 				checkRebuilt(t, crashed, l.id, false, func(when string, l *Log) {
-					Repair(l)
+					l.repairTransactions(true)
 					check(when, l)
 				})
 			})

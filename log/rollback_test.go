@@ -18,10 +18,9 @@ func TestRollbackReopensWithTheTruncation(t *testing.T) {
 		mustAppend(t, l, spec{n: 2})
 		mustAppend(t, l, spec{pid: 7, txn: true})
 		endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
-		rollback := Rollback{Log: l, To: 3}
-		_, err := rollback.Prepare()
+		_, err := l.PlanTruncation(3, nil)
 		must(t, err)
-		must(t, rollback.Truncate())
+		must(t, l.Truncate(3))
 		acrossRestarts(t, w, l, wantStable(t, 2))
 		must(t, l.e.sealActive())
 		acrossRestarts(t, w, l, wantStable(t, 2))
@@ -54,14 +53,13 @@ func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 				}
 			}
 
-			rollback := Rollback{Log: l, To: 2}
-			resume, err := rollback.PauseCompaction()
+			resume, err := l.PauseCompaction()
 			must(t, err)
 			if installFirst {
 				install()
 				mustClean(t, e)
 			}
-			must(t, rollback.Truncate())
+			must(t, l.Truncate(2))
 			resume()
 			if !installFirst {
 				install()

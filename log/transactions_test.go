@@ -41,7 +41,7 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 		mustAppend(t, l, spec{pid: 7, txn: true})
 		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
 		for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
-			Repair(l)
+			l.repairTransactions(true)
 			wantAborted(t, 1)("while the marker exists", l)
 			w.advance(time.Duration(pass) * time.Hour)
 			write(t, l, w.clock.Now(), "key", "value")
@@ -56,7 +56,7 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 		stale := rawKey{indexkey.OfOffset(nil, indexkey.Aborted, l.id, 1), stored.EncodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
 		must(t, e.seal.runJob(func() error { return ingestRaw(e.index, stale) }))
 		wantAborted(t, 1)("as an earlier release left it", l)
-		Repair(l)
+		l.repairTransactions(true)
 		acrossRestarts(t, w, l, wantAborted(t, 0))
 	})
 }
@@ -98,10 +98,10 @@ func TestRepairClosesOnlyTransactionsBelowLogStart(t *testing.T) {
 		mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
 		mustAppend(t, l, spec{n: 2})
 		must(t, l.AdvanceStart(2))
-		Repair(l)
+		l.repairTransactions(true)
 		acrossRestarts(t, w, l, wantStable(t, 2))
 		must(t, l.AdvanceStart(3))
-		Repair(l)
+		l.repairTransactions(true)
 		acrossRestarts(t, w, l, wantStable(t, 5))
 		mustAppend(t, l, spec{pid: 7, txn: true, seq: 3})
 		acrossRestarts(t, w, l, wantStable(t, 5))

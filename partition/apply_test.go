@@ -113,7 +113,7 @@ func TestRestartBeginsNewEpochAndKeepsAcknowledgedRecords(t *testing.T) {
 		for epoch := range 4 {
 			p := n.partition(id, 0)
 			sees(t, p, kafkaproto.Offset(epoch), want...)
-			if s := p.Status(); int(s.LeaderEpoch) != epoch || !s.Leading || !p.Leads() {
+			if s := p.Status(); int(s.LeaderEpoch) != epoch || !s.Leading || !p.Status().Leading {
 				t.Fatalf("status %+v", s)
 			}
 			v := fmt.Sprint(epoch)

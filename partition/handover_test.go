@@ -65,8 +65,8 @@ func TestOptionalHandoverToALaggingFollowerIsRejected(t *testing.T) {
 		req.Partitions[0].Optional = true
 		for _, farBehind := range []bool{false, true} {
 			got := p.manager.handOverAll(req)
-			if got.Choices[0].Successor != handover.NoSuccessor || (got.WaitedMillis == 0) != farBehind || p.LacksSuccessor() != farBehind {
-				t.Errorf("far behind: %v: %+v, and LacksSuccessor is %v", farBehind, got, p.LacksSuccessor())
+			if got.Choices[0].Successor != handover.NoSuccessor || (got.WaitedMillis == 0) != farBehind || lacksSuccessor(p) != farBehind {
+				t.Errorf("far behind: %v: %+v, and lacksSuccessor is %v", farBehind, got, lacksSuccessor(p))
 			}
 			if got := c.produceTo(1, p.id, 1, batch("at once")); got.Err != nil {
 				t.Errorf("after the refusal: %v", got.Err)
@@ -183,4 +183,11 @@ func TestHandoverIsNotThrottled(t *testing.T) {
 	if during, _ := p.throttleFollower(joining); !before || during {
 		t.Errorf("the follower waits before the handover: %v; during it: %v", before, during)
 	}
+}
+
+// lacksSuccessor reports whether p leads, and all its in-sync followers are far behind.
+func lacksSuccessor(p *Partition) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.isrState != nil && p.allFarBehind(p.followersInSync())
 }

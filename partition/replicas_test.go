@@ -224,7 +224,7 @@ func TestPartitionWithoutPeersDoesNotFollow(t *testing.T) {
 		p := *image
 		p.Leader, p.LeaderEpoch, p.Replicas = 2, p.LeaderEpoch+1, []int32{1, 2}
 		n.happen(&controller.PartitionChanged{Topic: id, Partition: p})
-		if got := n.partition(id, 0); got.follower != nil || got.Status().Leading || got.Leads() {
+		if got := n.partition(id, 0); got.follower != nil || got.Status().Leading || got.Status().Leading {
 			t.Error("it follows")
 		}
 	})

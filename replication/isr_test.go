@@ -24,7 +24,7 @@ func TestFollowerWithStalledFlushLeavesISR(t *testing.T) {
 			d := Decided{Assignment: Assignment{Replicas: []int32{1, 2}, ISR: []int32{1, 2}}}
 			s := NewISR(1, d, v.Now)
 			fetch := func() (Proposal, bool) {
-				if _, err := s.Fetched(v.Now, 2, 1, Ends{Written: v.LeaderEnd, Flushed: v.High}, v.LeaderEnd); err != nil {
+				if _, err := s.RecordFetch(v.Now, 2, 1, Ends{Written: v.LeaderEnd, Flushed: v.High}.buffered(), v.LeaderEnd); err != nil {
 					t.Fatal(err)
 				}
 				return s.Propose(v)
@@ -68,7 +68,7 @@ func TestRepeatedFetchOffsets(t *testing.T) {
 		for i := range kafkaproto.Offset(100) {
 			now = now.Add(time.Second)
 			for _, leaderEnd := range []kafkaproto.Offset{10*i + 10, 10*i + 15} {
-				if _, err := isr.Fetched(now, 2, AnyBrokerEpoch, Ends{Written: i * c.step}, leaderEnd); err != nil {
+				if _, err := isr.RecordFetch(now, 2, AnyBrokerEpoch, Ends{Written: i * c.step}.buffered(), leaderEnd); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -89,7 +89,7 @@ func TestHighWatermarkDoesNotWaitForSlowDiskOutsideISR(t *testing.T) {
 			if v.LeaderEnd++; second%syncSeconds == 0 {
 				flushed, syncing = syncing, v.LeaderEnd
 			}
-			if _, err := s.Fetched(v.Now, 2, 1, Ends{Written: v.LeaderEnd, Flushed: flushed}, v.LeaderEnd); err != nil {
+			if _, err := s.RecordFetch(v.Now, 2, 1, Ends{Written: v.LeaderEnd, Flushed: flushed}.buffered(), v.LeaderEnd); err != nil {
 				t.Fatal(err)
 			}
 			if counted := len(s.CountedToo(v)) > 0; second > 5 && counted != (syncSeconds == 1) {

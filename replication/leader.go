@@ -61,9 +61,6 @@ type Start struct {
 	KnownHighWatermark kafkaproto.Offset
 	// Held keeps the high watermark at the known one until Leader.Release (held.go).
 	Held bool
-
-	// Deprecated: Use Positions.
-	Own Ends
 }
 
 // replica is what the leader knows about one of the partition's replicas, including its own.
@@ -102,9 +99,6 @@ type Leader struct {
 func Lead(s Start) Leader {
 	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, syncUpTo: s.Next, rules: s.Rules, held: s.Held}
 	l.setReplicas(s.Assignment)
-	if s.Own != (Ends{}) {
-		s.Positions = s.Own.buffered()
-	}
 	if own := l.find(s.Self); own != nil {
 		own.positions = s.Positions
 	}

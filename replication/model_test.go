@@ -276,7 +276,7 @@ func (m *model) serve(n *node, w fetchMessage) {
 // count records the follower's positions from a fetch.
 func (m *model) count(n *node, w fetchMessage) {
 	ends := Ends{Written: w.fetch.Offset, Flushed: w.fetch.FlushedEnd}
-	fresh, err := n.isr.Fetched(m.now, w.from, w.epoch, ends, kafkaproto.Offset(len(n.log)))
+	fresh, err := n.isr.RecordFetch(m.now, w.from, w.epoch, ends.buffered(), kafkaproto.Offset(len(n.log)))
 	if err != nil {
 		return
 	}
@@ -284,7 +284,7 @@ func (m *model) count(n *node, w fetchMessage) {
 		n.leader.Forget(w.from)
 	}
 	m.hold(n)
-	n.leader.Report(w.from, ends)
+	n.leader.ReportPositions(w.from, ends.buffered())
 	m.checkHighWatermark(n)
 }
 
@@ -371,7 +371,7 @@ func (m *model) moved(n *node) {
 		n.follower.Flushed(n.flushed)
 		return
 	}
-	n.leader.Report(n.id, n.ends())
+	n.leader.ReportPositions(n.id, n.ends().buffered())
 	m.checkHighWatermark(n)
 }
 
@@ -519,7 +519,7 @@ func (m *model) lead(n *node) {
 	n.leads = true
 	n.isr = NewISR(n.id, n.seen, m.now)
 	n.leader = Lead(Start{
-		Self: n.id, Assignment: n.seen.Assignment, Rules: m.rules, Own: n.ends(), Next: kafkaproto.Offset(len(n.log)), KnownHighWatermark: known,
+		Self: n.id, Assignment: n.seen.Assignment, Rules: m.rules, Positions: n.ends().buffered(), Next: kafkaproto.Offset(len(n.log)), KnownHighWatermark: known,
 	})
 	m.checkHighWatermark(n)
 }

@@ -9,9 +9,9 @@ import (
 
 func TestNearestReplica(t *testing.T) {
 	a := Assignment{Epoch: 1, Replicas: []int32{1, 2, 3, 4, 5, 6}, ISR: []int32{1, 2, 3, 5, 6}}
-	l := Lead(Start{Self: 1, Assignment: a, Own: Ends{100, 100}, Next: 100})
+	l := Lead(Start{Self: 1, Assignment: a, Positions: Ends{100, 100}.buffered(), Next: 100})
 	for id, end := range map[int32]kafkaproto.Offset{2: 80, 3: 90, 4: 100, 5: 100, 6: 100} {
-		l.Report(id, Ends{end, end})
+		l.ReportPositions(id, Ends{end, end}.buffered())
 		l.ReportOffer(id, Offer{Serves: id != 5, From: 10 * kafkaproto.Offset(id)})
 	}
 	l.Forget(6)

@@ -183,7 +183,7 @@ func (s *isrScript) run(t *testing.T, d *datadriven.TestData) string {
 	case "produce":
 		e := ends(t, d, "end")
 		s.end = e.Written
-		s.leader.Report(1, e)
+		s.leader.ReportPositions(1, e.buffered())
 	case "fetch":
 		out = s.fetch(t, d)
 	case "broker":
@@ -204,7 +204,7 @@ func (s *isrScript) lead(t *testing.T, d *datadriven.TestData) {
 	s.rules, s.end, s.now = rules(t, d), offset(t, d, "end", 0), time.UnixMilli(1)
 	a := Assignment{Epoch: 5, Replicas: ids(t, d, "replicas"), ISR: ids(t, d, "isr")}
 	s.leader = Lead(Start{
-		Self: 1, Assignment: a, Rules: s.rules, Own: Ends{s.end, s.end}, Next: offset(t, d, "start", int64(s.end)),
+		Self: 1, Assignment: a, Rules: s.rules, Positions: Ends{s.end, s.end}.buffered(), Next: offset(t, d, "start", int64(s.end)),
 		KnownHighWatermark: offset(t, d, "high", int64(s.end)),
 	})
 	s.isr = NewISR(1, Decided{a, 1, nil}, s.now)
@@ -225,7 +225,7 @@ func (s *isrScript) fetch(t *testing.T, d *datadriven.TestData) string {
 	var id int32
 	d.ScanArgs(t, "id", &id)
 	e := ends(t, d, "ends")
-	fresh, err := s.isr.Fetched(s.now, id, int64(offset(t, d, "broker", int64(id)*10)), e, s.end)
+	fresh, err := s.isr.RecordFetch(s.now, id, int64(offset(t, d, "broker", int64(id)*10)), e.buffered(), s.end)
 	if err != nil {
 		return text(err) + "\n"
 	}
@@ -233,7 +233,7 @@ func (s *isrScript) fetch(t *testing.T, d *datadriven.TestData) string {
 		s.leader.Forget(id)
 	}
 	s.leader.CountToo(s.isr.CountedToo(s.view()))
-	s.leader.Report(id, e)
+	s.leader.ReportPositions(id, e.buffered())
 	return ""
 }
 

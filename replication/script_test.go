@@ -35,7 +35,7 @@ type script struct {
 func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "lead":
-		start := Start{Assignment: assignment(t, d), Rules: rules(t, d), Own: ends(t, d, "own"), KnownHighWatermark: kafkaproto.NoOffset}
+		start := Start{Assignment: assignment(t, d), Rules: rules(t, d), Positions: ends(t, d, "own").buffered(), KnownHighWatermark: kafkaproto.NoOffset}
 		d.ScanArgs(t, "self", &start.Self)
 		start.Next = offset(t, d, "next", 0)
 		start.LogStart = offset(t, d, "start", 0)
@@ -45,7 +45,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	case "report":
 		var id int32
 		d.ScanArgs(t, "id", &id)
-		rose := s.leader.Report(id, ends(t, d, "ends"))
+		rose := s.leader.ReportPositions(id, ends(t, d, "ends").buffered())
 		return risen(rose) + s.state()
 	case "assign":
 		return risen(s.leader.Assign(assignment(t, d))) + s.state()
@@ -155,4 +155,11 @@ func number(t *testing.T, d *datadriven.TestData, s string) int64 {
 		d.Fatalf(t, "%v", err)
 	}
 	return n
+}
+
+// buffered converts e to the positions of a log whose written records are all in the file.
+func (e Ends) buffered() kafkaproto.Positions {
+	return kafkaproto.Positions{
+		Queued: kafkaproto.QueuedOffset(e.Written), InFile: kafkaproto.InFileOffset(e.Written), Durable: kafkaproto.DurableOffset(e.Flushed),
+	}
 }

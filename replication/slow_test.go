@@ -36,7 +36,7 @@ func TestSlowReplicasAreExcludedFromLargeEnoughISR(t *testing.T) {
 			if id == c.silent {
 				continue
 			}
-			if _, err := s.Fetched(v.Now, id, 1, Ends{Written: 10, Flushed: 10}, v.LeaderEnd); err != nil {
+			if _, err := s.RecordFetch(v.Now, id, 1, Ends{Written: 10, Flushed: 10}.buffered(), v.LeaderEnd); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -1,4 +1,0 @@
-package gateway
-
-// Deprecated: Use [Response].
-type Answer = Response

@@ -1,4 +1,0 @@
-package consumer
-
-// Deprecated: Use [HeartbeatResponse].
-type HeartbeatAnswer = HeartbeatResponse

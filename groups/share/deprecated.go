@@ -1,4 +1,0 @@
-package share
-
-// Deprecated: Use [HeartbeatResponse].
-type HeartbeatAnswer = HeartbeatResponse

@@ -1,4 +1,0 @@
-package streams
-
-// Deprecated: Use [HeartbeatResponse].
-type HeartbeatAnswer = HeartbeatResponse

@@ -1,4 +1,0 @@
-package wire
-
-// Deprecated: Use [LinkResponse].
-type LinkAnswer = LinkResponse

@@ -1,4 +1,0 @@
-package peer
-
-// Deprecated: Use [TxnVerificationLane].
-const QuestionsLane = TxnVerificationLane

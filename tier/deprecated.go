@@ -1,7 +1,0 @@
-package tier
-
-// Deprecated: Use [ManifestRejected].
-type ManifestRefused = ManifestRejected
-
-// Deprecated: Use [ErrCorrupt].
-var ErrDamaged = ErrCorrupt
