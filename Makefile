@@ -57,12 +57,12 @@ image: ## Build the image streambus/streambus, a drop-in replacement for Kafka's
 
 .PHONY: operator-build
 operator-build: ## Build bin/streambus-operator, the Kubernetes operator
-	@GOGC=$(TOOL_GOGC) go -C operator build -o '$(CURDIR)/bin/streambus-operator' .
+	@GOGC=$(TOOL_GOGC) go -C deploy/operator build -o '$(CURDIR)/bin/streambus-operator' .
 
 .PHONY: operator-image
 operator-image: ## Build the image streambus/streambus-operator (needs Docker)
-	@GOOS=linux GOARCH=$(ARCH) go -C operator build -ldflags='-s -w' -o '$(CURDIR)/bin/operator-image/streambus-operator' .
-	@docker build --platform linux/$(ARCH) -f operator/Dockerfile -t streambus/streambus-operator -t 'streambus/streambus-operator:$(RELEASE)' bin/operator-image
+	@GOOS=linux GOARCH=$(ARCH) go -C deploy/operator build -ldflags='-s -w' -o '$(CURDIR)/bin/operator-image/streambus-operator' .
+	@docker build --platform linux/$(ARCH) -f deploy/operator/Dockerfile -t streambus/streambus-operator -t 'streambus/streambus-operator:$(RELEASE)' bin/operator-image
 
 .PHONY: deb rpm
 deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
@@ -97,10 +97,10 @@ publish: ## Tag the pushed images of ARCHES='amd64 arm64' as the release, and pu
 
 .PHONY: site
 site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 20; SITE_BASE=/path)
-	@rm -rf bin/site-tools/.vitepress && cp -R tools/site bin/site-tools/.vitepress
+	@rm -rf bin/site-tools/.vitepress && cp -R docs/site bin/site-tools/.vitepress
 	@SITE_BASE='$(SITE_BASE)' STREAMBUS_BIN='$(or $(STREAMBUS_BIN),$(BIN))' node bin/site-tools/.vitepress/build.js
 
-bin/site-tools/node_modules/.package-lock.json: tools/site/package.json tools/site/package-lock.json tools/site/.npmrc
+bin/site-tools/node_modules/.package-lock.json: docs/site/package.json docs/site/package-lock.json docs/site/.npmrc
 	@command -v npm >/dev/null || { echo 'make site needs Node.js 20 or later, with npm' >&2; exit 1; }
 	@mkdir -p bin/site-tools && cp $^ bin/site-tools
 	cd bin/site-tools && npm ci
@@ -112,7 +112,7 @@ workflow-check: ## Check the GitHub workflow with actionlint
 .PHONY: vulncheck
 vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vulnerability database online)
 	$(GOVULNCHECK) ./...
-	$(GOVULNCHECK) -C operator ./...
+	$(GOVULNCHECK) -C deploy/operator ./...
 
 API_RELEASE := 5a60110d
 
@@ -155,7 +155,7 @@ setup: ## Install the dependencies of test-all other than Go (apt as root: Java,
 
 .PHONY: modules
 modules: ## Download the Go modules of the tests, which otherwise happens on first use
-	@for module in compat-tests compat-tests/drivers/go compat-tests/drivers/containers/go compat-tests/helm operator; do \
+	@for module in compat-tests compat-tests/drivers/go compat-tests/drivers/containers/go compat-tests/helm deploy/operator; do \
 	  go -C $$module list -deps -test ./... >/dev/null; \
 	done
 
@@ -172,20 +172,21 @@ bin/gotestsum:
 	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./diskless/... ./embedded/... ./internal/env/... ./internal/resources/... ./internal/testing/testwait ./internal/coalesce ./internal/delivery \
-  ./link/... ./log/... ./node/... ./objstore/... ./partition ./peer ./registry/internal/rest ./security/audit ./security/certs \
-  ./security/jwks ./security/kerberos/... ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier $(CONCURRENT_ICEBERG)
+CONCURRENT = ./admin ./admin/api/... ./admin/internal/... ./admin/proxy ./admin/rest ./admin/rpc ./admin/schemas ./admin/ui \
+  ./objstore/backup ./broker/... ./controller ./controller/quorum ./objstore/diskless/... ./embedded/... ./internal/system/env/... ./internal/system/resources/... ./internal/testing/testwait ./internal/concurrency/coalesce \
+  ./migration/link/... ./log/... ./node/... ./objstore ./partition ./partition/interbroker ./admin/registry/internal/rest ./security/audit ./security/certs \
+  ./security/jwks ./security/kerberos/... ./security/nodes ./coordinator ./coordinator/shares/persister ./admin/telemetry/... ./objstore/tier/remotelog ./coordinator/txns/markerchannel $(CONCURRENT_ICEBERG)
 # Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
-CONCURRENT_ICEBERG = ./iceberg ./iceberg/internal/table/...
+CONCURRENT_ICEBERG = ./objstore/iceberg ./objstore/iceberg/internal/table/...
 
 # $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
 using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
 
 # `make test-slow` runs the short tests of these packages, and `make test` those of all others. They take long to compile or to run,
-SLOW = ./admin/internal/amplification ./cmd/streambus ./controller/quorum ./iceberg/... ./internal/pebbledb ./link ./log ./node \
-  ./node/internal/ownership ./node/internal/replicacheck/compare ./node/internal/uptimetest ./sim/... ./takeover/disk ./tier/carrier
+SLOW = ./admin/internal/amplification ./cmd/streambus ./controller/quorum ./objstore/iceberg/... ./internal/disk/pebbledb ./migration/link ./log ./node \
+  ./node/internal/ownership ./node/internal/replicacheck/compare ./node/internal/uptimetest ./test/sim/... ./migration/kafkaimport/disk ./objstore/tier/remotelog
 # or have wall-clock timeouts that a busy machine can exceed.
-SLOW += ./admin/internal/budget ./bench/... ./cli/...
+SLOW += ./admin/internal/budget ./admin/bench ./test/bench/... ./admin/cli/...
 
 # $(call packages,PATTERNS,EXCEPT) lists the packages that match PATTERNS but not EXCEPT. WITH_RACE=1 also leaves the concurrent packages
 # to `make race`, so that continuous integration runs each test once.
@@ -198,7 +199,7 @@ SHORT := -short -timeout=15m
 .PHONY: quick
 quick: bin/gotestsum ## Run the short tests of the packages changed since BASE=HEAD, and check the layers and the manual
 	@packages="$$(go run ./internal/testing/selecttests packages '$(or $(BASE),HEAD)')" && \
-	  $(call gotest_cached,quick) $(SHORT) ./internal/arch ./docs $$packages
+	  $(call gotest_cached,quick) $(SHORT) ./test/arch ./docs $$packages
 
 .PHONY: test
 test: build bin/gotestsum ## Run the fast Go tests, and smoke tests of the binary with franz-go and Sarama (needs only Go)
@@ -233,7 +234,7 @@ setup-gate:
 
 .PHONY: test-operator
 test-operator: build bin/gotestsum ## Run the operator's tests that need no Kubernetes (part of test-gate and test-all)
-	@cd operator && $(call gotest,operator) ./...
+	@cd deploy/operator && $(call gotest,operator) ./...
 
 .PHONY: test-gate
 test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which cover each feature once, and those of the wire protocol
@@ -245,7 +246,7 @@ test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which 
 .PHONY: gate-compile
 gate-compile:
 	GOGC=$(TOOL_GOGC) go -C compat-tests test -vet=off -count=1 -timeout=60m . -args -tier=gate -prebuild
-	GOGC=$(TOOL_GOGC) go -C operator list -test -export ./... >/dev/null
+	GOGC=$(TOOL_GOGC) go -C deploy/operator list -test -export ./... >/dev/null
 
 .PHONY: test-rest
 test-rest: build setup bin/gotestsum ## Run the part of test-all that test and test-slow do not cover
@@ -292,19 +293,19 @@ check: api-check workflow-check ## Format, vet, staticcheck, type check for macO
 	@files="$$(gofmt -l .)"; if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
 	go vet ./...
 	go tool staticcheck ./...
-	cd tools/typecheck && $(CHECK_TEST) . && go run . darwin ../.. ../../compat-tests ../../compat-tests/drivers/go
-	go vet -tags=clockstep ./internal/env
-	$(CHECK_TEST) -tags=clockstep -run='^TestAStep' ./internal/env
+	cd test/typecheck && $(CHECK_TEST) . && go run . darwin ../.. ../../compat-tests ../../compat-tests/drivers/go
+	go vet -tags=clockstep ./internal/system/env
+	$(CHECK_TEST) -tags=clockstep -run='^TestAStep' ./internal/system/env
 	go run ./admin/api/generate -check
-	$(CHECK_TEST) ./internal/arch/... ./docs/...
+	$(CHECK_TEST) ./test/arch/... ./docs/...
 	cd compat-tests && go vet ./... && go vet -tags=kubernetes ./kubernetes
 	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./...
 	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
 	cd compat-tests/helm && go vet -tags=apiserver ./...
-	cd operator && go vet ./...
-	cd tools/typecheck && go vet ./...
-	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding operator tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
+	cd deploy/operator && go vet ./...
+	cd test/typecheck && go vet ./...
+	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding deploy/operator test/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
 	tool="$$(go tool -n staticcheck)"; cd compat-tests && "$$tool" -tags=kubernetes ./kubernetes
 	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 
@@ -328,16 +329,16 @@ fuzz: ## Run every fuzz target for FUZZTIME
 	done
 
 .PHONY: sim
-sim: ## Run N seeds of the simulated cluster starting at SEED (default: random), see sim/README.md
-	go test ./sim -count=1 -timeout=0 -run='^TestManySeeds$$' -args -seed=$(SEED) -n=$(N) $(SIMARGS)
+sim: ## Run N seeds of the simulated cluster starting at SEED (default: random), see test/sim/README.md
+	go test ./test/sim -count=1 -timeout=0 -run='^TestManySeeds$$' -args -seed=$(SEED) -n=$(N) $(SIMARGS)
 
 .PHONY: sim-quorum
-sim-quorum: ## Run N seeds of the real metadata quorum under message and disk faults, starting at SEED, see sim/README.md
+sim-quorum: ## Run N seeds of the real metadata quorum under message and disk faults, starting at SEED, see test/sim/README.md
 	GOGC=1000 go test ./controller/quorum -count=1 -timeout=0 -run='^TestSeededFaults$$' -args -seed=$(or $(SEED),1) -n=$(N)
 
 .PHONY: model
-model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see sim/README.md
-	go test ./sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
+model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see test/sim/README.md
+	go test ./test/sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
 	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
 
 .PHONY: uptime
@@ -355,30 +356,30 @@ tool-diff: build ## Run COUNT generated command lines, starting at SEED, through
 
 .PHONY: sim-bugs
 sim-bugs: ## Inject known bugs and check that the simulation detects each (RUN=regexp)
-	go test -tags=plantedbugs ./sim ./sim/internal/modeltest ./tier ./controller/quorum -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
+	go test -tags=plantedbugs ./test/sim ./test/sim/internal/modeltest ./objstore/tier ./controller/quorum -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
 
 .PHONY: bench
 bench: build ## Benchmark against Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
-	@go build -o bin/ ./bench/bucket ./bench/compare
+	@go build -o bin/ ./test/bench/bucket ./test/bench/compare
 	@exec bin/compare -targets -streambus='$(BIN)' -bucket='$(CURDIR)/bin/bucket' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
 
 .PHONY: bench-headline
 bench-headline: RESULTS := bin/results/headline/$(shell date +%Y%m%d-%H%M%S)
 bench-headline: ## Measure the README's table, and rewrite it unless LOADS or ARGS is set (idle Linux, root; ROUNDS=3, BEFORE=binary, NOISE=1, LOADS=stream, RESULTS=dir)
 	@rm -f '$(BIN)' && $(MAKE) --no-print-directory build # a binary that was just built has more resident pages, as after `make run`
-	@go build -o bin/ ./bench/compare ./bench/availability
+	@go build -o bin/ ./test/bench/compare ./test/bench/availability
 	@exec bin/compare -headline='$(or $(LOADS),default)' -streambus='$(BIN)' -before='$(BEFORE)' -results='$(RESULTS)' -disk=cloud \
 	  -rounds=$(or $(ROUNDS),3) -duration=30s $(if $(NOISE),-noise) $(ARGS)
 	@$(if $(LOADS)$(ARGS),,bin/compare -publish=. -results='$(RESULTS)')
 
 .PHONY: bench-growth
 bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)
-	@go build -o bin/ ./bench/compare
+	@go build -o bin/ ./test/bench/compare
 	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-ageing
 bench-ageing: build ## Compare the disk costs of writes, replays, rebuilds and deletions on aged ext4 and XFS (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, ARGS=-cloud)
-	@go build -o bin/ ./bench/ageing
+	@go build -o bin/ ./test/bench/ageing
 	@exec bin/ageing -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' $(ARGS)
 
 .PHONY: bench-size
@@ -387,17 +388,17 @@ bench-size: ## Print the storage engine's costs with 80 GB to 8 TB of computed r
 
 .PHONY: bench-transfers
 bench-transfers: build ## Measure seeks, replays, backups and restores on MinIO at 50 ms (ROWS=regexp, ARGS='-scale=0.1 -minio=PATH')
-	@go build -o bin/ ./bench/compare
+	@go build -o bin/ ./test/bench/compare
 	@exec bin/compare -transfers='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-diskless
 bench-diskless: build ## Compare diskless and ordinary topics on three nodes with MinIO (ROWS=regexp, ARGS='-batch=64 -minio=PATH')
-	@go build -o bin/ ./bench/compare
+	@go build -o bin/ ./test/bench/compare
 	@exec bin/compare -diskless='$(or $(ROWS),ordinary|tiered|direct|gateway)' -warm-up=14s -duration=20s -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-cluster
 bench-cluster: build ## Put 10 and 100 nodes through faults and operations, verify their records, and print the costs per node (NODES=10,100)
-	@go build -o bin/ ./bench/compare
+	@go build -o bin/ ./test/bench/compare
 	@exec bin/compare -nodes='$(NODES)' -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-targets
@@ -438,7 +439,7 @@ failover: build setup ## Measure failover of three nodes, each fault thirty time
 .PHONY: availability
 availability: OUT = bin/availability.md
 availability: build ## Compare outages and lost records with Apache Kafka's under faults (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, OUT=file)
-	@go build -o bin/ ./bench/availability
+	@go build -o bin/ ./test/bench/availability
 	@exec bin/availability -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' -out='$(OUT)' $(ARGS)
 
 .PHONY: rehearse

@@ -12,6 +12,9 @@
 //   - internal/plans records which of the console's plans have been applied.
 //   - internal/profiles serves the runtime's profiles.
 //   - internal/amplification is a test that fills the fields of every HTTP route, and checks memory and CPU.
+//
+// Beside the HTTP server are cli (the commands), bench (the load driver), registry (the schema registry), telemetry (metrics, log lines
+// and traces), recordfilter (the search language) and internal/delivery (the producer and the consumer of all of them).
 package admin
 
 import (
@@ -31,11 +34,11 @@ import (
 	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/internal/profiles"
 	"github.com/streambus/streambus/admin/proxy"
+	"github.com/streambus/streambus/admin/registry"
 	"github.com/streambus/streambus/admin/rest"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/admin/ui"
-	"github.com/streambus/streambus/registry"
 	"github.com/streambus/streambus/security"
 )
 

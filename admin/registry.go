@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/admin/registry"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry"
 	"github.com/streambus/streambus/security"
 )
 

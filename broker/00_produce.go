@@ -27,9 +27,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
 )

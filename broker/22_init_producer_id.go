@@ -20,9 +20,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/coordinator/txns"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/txns"
 )
 
 func handleInitProducerID(s *Server, r *request) {

@@ -12,9 +12,9 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/coordinator/txns"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/txns"
 )
 
 func handleAddOffsetsToTxn(s *Server, r *request) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/coordinator/txns"
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/txns"
 )
 
 // firstEndTxnWithEpochBump is the first version in which ending a transaction bumps the producer epoch.

@@ -11,8 +11,8 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/coordinator/txns"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/txns"
 )
 
 func handleDescribeTransactions(s *Server, r *request) {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/regex"
+	"github.com/streambus/streambus/coordinator/txns"
+	"github.com/streambus/streambus/internal/text/regex"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/txns"
 )
 
 func handleListTransactions(s *Server, r *request) {

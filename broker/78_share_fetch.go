@@ -21,9 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/coordinator/shares/delivery"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shares"
-	"github.com/streambus/streambus/shares/delivery"
 )
 
 func handleShareFetch(server *Server, r *request) {

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares/delivery"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shares/delivery"
 )
 
 func handleShareAcknowledge(server *Server, r *request) {

@@ -16,13 +16,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares"
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shares"
 )
 
 func handleDescribeShareGroupOffsets(server *Server, r *request) {

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/testing/invariants"
 )
 
 // These tests count the allocations of a whole request, from frame to response, including those of the log and the test

@@ -21,10 +21,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
 )

@@ -18,7 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 )
 
 // poolID identifies a request class and its pool.
@@ -43,7 +43,7 @@ const (
 
 // requestClass has a limit of a fraction of queued.max.request.bytes for frames, or of resources.Memory.Handlers for decoded requests.
 type requestClass struct {
-	name    string // its row in internal/resources/README.md
+	name    string // its row in internal/system/resources/README.md
 	divisor int64
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -85,7 +85,7 @@ func sharesOf(t *testing.T, budget resources.Memory) map[string]int64 {
 }
 
 func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
-	table, err := os.ReadFile("../internal/resources/README.md")
+	table, err := os.ReadFile("../internal/system/resources/README.md")
 	must(t, err)
 	manual, err := os.ReadFile("../docs/sizing.md")
 	must(t, err)

@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // metricsRequest describes a GetTelemetrySubscriptions or PushTelemetry request to the client metrics manager.

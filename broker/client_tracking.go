@@ -11,10 +11,10 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/clients"
 	"github.com/streambus/streambus/broker/internal/standby"
-	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/extension/clientlist"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
 )

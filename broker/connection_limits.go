@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/broker/internal/connlimit"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // errEvictedForBroker is the close reason of a client connection whose slot was given to a broker.

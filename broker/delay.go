@@ -5,12 +5,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/extension/backoffpage"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/shares"
 )
 
 // skipsDelay reports whether a fetch bypasses the topic's delivery.delay.ms. That requires DESCRIBE_CONFIGS on the

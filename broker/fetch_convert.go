@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/streambus/streambus/internal/bufferpool"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pagecache"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
+	"github.com/streambus/streambus/internal/disk/pagecache"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/librdkafka"
-	"github.com/streambus/streambus/internal/diagnosis"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/health/diagnosis"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/diagnosis"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/health/diagnosis"
+	"github.com/streambus/streambus/internal/testing/invariants"
 )
 
 func TestFetchPositionsAllocateNothing(t *testing.T) {

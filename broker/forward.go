@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/gateway"
-	"github.com/streambus/streambus/internal/bufferpool"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

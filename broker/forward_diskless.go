@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/gateway"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/socket"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/network/socket"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/partition"
 )
 

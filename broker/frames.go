@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
-	"github.com/streambus/streambus/internal/bufferpool"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
 )
 
 // frame holds the bytes of one request, without the size prefix. It is reference-counted: code that keeps a slice of

@@ -6,11 +6,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// groupDiagnoses is implemented by telemetry/lag. Both methods return within a bounded time, with one result for each group.
+// groupDiagnoses is implemented by admin/telemetry/lag. Both methods return within a bounded time, with one result for each group.
 type groupDiagnoses interface {
 	Diagnose(ctx context.Context, groups []string) []*diagnosis.Diagnosis
 	Serve(context.Context, *diagnosis.Request) []*diagnosis.Diagnosis

@@ -12,8 +12,8 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/classic"
-	"github.com/streambus/streambus/internal/bufferpool"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"

@@ -18,26 +18,26 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	coord "github.com/streambus/streambus/coordinator"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/coordinator/shares/deadletter"
+	"github.com/streambus/streambus/coordinator/shares/leader"
+	"github.com/streambus/streambus/coordinator/shares/persister"
+	"github.com/streambus/streambus/coordinator/txns"
+	"github.com/streambus/streambus/coordinator/txns/markerchannel"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/cluster"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
-	"github.com/streambus/streambus/shard"
-	"github.com/streambus/streambus/shares"
-	"github.com/streambus/streambus/shares/leader"
-	"github.com/streambus/streambus/shares/letters"
-	"github.com/streambus/streambus/shares/persister"
-	"github.com/streambus/streambus/tier/carrier"
-	"github.com/streambus/streambus/txns"
-	"github.com/streambus/streambus/txns/courier"
 )
 
 // testBroker is a node in one process: a Server over a real partition manager, real group coordinators and a real engine on a file system
@@ -54,9 +54,9 @@ type testBroker struct {
 	mem     *env.MemFS // below fs
 	engine  *log.Engine
 	manager *partition.Manager
-	groups  *shard.Host
-	txns    *shard.Host
-	shares  *shard.Host
+	groups  *coord.Host
+	txns    *coord.Host
+	shares  *coord.Host
 	state   *persister.Persister
 	quorum  *testQuorum
 	logged  *logBuffer
@@ -71,7 +71,7 @@ type brokerSetup struct {
 	clock     env.Clock // for startServer outside a bubble, or one whose timers are the bubble's
 	events    Events
 	verifier  partition.Verifier
-	carrier   *carrier.Carrier
+	carrier   *remotelog.Carrier
 	onDisk    bool
 	keepsISR  bool
 	lease     func() time.Time
@@ -168,7 +168,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	b.quorum.watch(b.followGroups(cfg))
 	b.quorum.watch(b.txns.Apply)
 	deliveries := &leader.Leader{Clock: b.env.Clock, State: b.state, Options: func(group string) leader.Options { return leader.OptionsOf(cfg, b.quorum.Image(), group) }}
-	deliveries.Send = (&letters.Sender{
+	deliveries.Send = (&deadletter.Sender{
 		Clock: b.env.Clock, NodeID: 1, Config: cfg, Image: func() *controller.Image { return b.quorum.Image() }, Partitions: b.manager,
 		Submit: b.quorum.Submit, Ending: context.Background(), Logger: slog.New(slog.DiscardHandler),
 	}).Send
@@ -196,10 +196,10 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 }
 
 // newGroups makes the coordinators of groups, wired as a node does it.
-func (b *testBroker) newGroups(cfg *config.Config) *shard.Host {
-	return shard.NewHost(shard.Options{
+func (b *testBroker) newGroups(cfg *config.Config) *coord.Host {
+	return coord.NewHost(coord.Options{
 		Env: b.env, NodeID: 1, Topic: kafkaproto.OffsetsTopic, Partitions: b.manager,
-		New: func(int32, kafkaproto.LeaderEpoch) shard.Machine {
+		New: func(int32, kafkaproto.LeaderEpoch) coord.Machine {
 			return groups.New(cluster.Options(cfg, b.quorum.Image()))
 		},
 		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: b.state,
@@ -207,36 +207,36 @@ func (b *testBroker) newGroups(cfg *config.Config) *shard.Host {
 }
 
 // newShares makes the share coordinators, wired as a node does it.
-func (b *testBroker) newShares(cfg *config.Config) *shard.Host {
-	b.state.Shares = shard.NewHost(shard.Options{
+func (b *testBroker) newShares(cfg *config.Config) *coord.Host {
+	b.state.Shares = coord.NewHost(coord.Options{
 		Env: b.env, NodeID: 1, Topic: kafkaproto.ShareGroupsTopic, Partitions: b.manager, Courier: b.state,
-		New: func(p int32, _ kafkaproto.LeaderEpoch) shard.Machine {
+		New: func(p int32, _ kafkaproto.LeaderEpoch) coord.Machine {
 			return shares.New(p, persister.Metadata(cfg, b.quorum.Image()))
 		},
 		Timer: func(key string) any { return shares.TimerFired{Key: key} }, Writes: shares.Writes,
 	})
-	return b.state.Shares.(*shard.Host)
+	return b.state.Shares.(*coord.Host)
 }
 
 // newCourier makes a courier that newTransactions completes.
-func (b *testBroker) newCourier() *courier.Courier {
-	return &courier.Courier{
+func (b *testBroker) newCourier() *markerchannel.Courier {
+	return &markerchannel.Courier{
 		Clock: b.env.Clock, NodeID: 1, Image: func() *controller.Image { return b.quorum.Image() },
-		Settings: func() courier.Settings {
-			return courier.Settings{VerifyClients: true, RetryBackoff: 20 * time.Millisecond, RetryTime: 100 * time.Millisecond, MarkerTimeout: time.Minute}
+		Settings: func() markerchannel.Settings {
+			return markerchannel.Settings{VerifyClients: true, RetryBackoff: 20 * time.Millisecond, RetryTime: 100 * time.Millisecond, MarkerTimeout: time.Minute}
 		},
 	}
 }
 
 // newTransactions makes the coordinators of transactions, wired as a node does it.
-func (b *testBroker) newTransactions(cfg *config.Config, c *courier.Courier) *shard.Host {
+func (b *testBroker) newTransactions(cfg *config.Config, c *markerchannel.Courier) *coord.Host {
 	o := txns.Options{
 		Version: 2, MaxTimeout: cfg.Duration("transaction.max.timeout.ms"), Expiration: cfg.Duration("transactional.id.expiration.ms"),
 		ExpiryCheck: time.Hour, Patience: 100 * time.Millisecond,
 	}
-	host := shard.NewHost(shard.Options{
+	host := coord.NewHost(coord.Options{
 		Env: b.env, NodeID: 1, Topic: kafkaproto.TransactionsTopic, Partitions: b.manager, Courier: c,
-		New:   func(_ int32, epoch kafkaproto.LeaderEpoch) shard.Machine { return txns.New(o, int32(epoch)) },
+		New:   func(_ int32, epoch kafkaproto.LeaderEpoch) coord.Machine { return txns.New(o, int32(epoch)) },
 		Timer: func(key string) any { return txns.TimerFired{Key: key} }, Writes: txns.Writes,
 	})
 	c.Partitions, c.Transactions, c.Groups = b.manager, host, b.groups

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/production"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

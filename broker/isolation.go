@@ -8,7 +8,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // isolation keeps one response from naming this broker as the leader of partitions for which it has probably been

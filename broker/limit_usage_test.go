@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/peak"
+	"github.com/streambus/streambus/internal/concurrency/peak"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/broker/internal/changes"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/requester"
+	"github.com/streambus/streambus/controller/requester"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

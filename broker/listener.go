@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/connlimit"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/clientlist"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/certs"
 )

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
-	"github.com/streambus/streambus/internal/monotime"
-	"github.com/streambus/streambus/internal/peak"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/concurrency/peak"
+	"github.com/streambus/streambus/internal/system/monotime"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/security"
 )
 

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/gather"
-	"github.com/streambus/streambus/internal/bufferpool"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -19,17 +19,17 @@ import (
 	"github.com/streambus/streambus/broker/internal/connlimit"
 	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/broker/internal/taskpool"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/coordinator/shares/leader"
+	"github.com/streambus/streambus/coordinator/shares/persister"
+	"github.com/streambus/streambus/coordinator/txns/markerchannel"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
-	"github.com/streambus/streambus/shares/leader"
-	"github.com/streambus/streambus/shares/persister"
-	"github.com/streambus/streambus/txns/courier"
 )
 
 // Quorum is the broker's view of the metadata quorum. Package controller/quorum implements it.
@@ -46,7 +46,7 @@ type Quorum interface {
 }
 
 // Coordinators routes inputs to the group or transaction coordinators. Each partition of the coordinators' internal
-// topic has one state machine, from package groups or txns. shard.Host implements the interface.
+// topic has one state machine, from package groups or txns. coordinator.Host implements the interface.
 //
 // Each done callback is called once, on any goroutine. It must neither block nor submit another input.
 type Coordinators interface {
@@ -81,7 +81,7 @@ type Options struct {
 	// Transactions are the transaction coordinators. Courier carries the requests between them and partition leaders:
 	// transaction markers in one direction, and partition verifications in the other.
 	Transactions Coordinators
-	Courier      *courier.Courier
+	Courier      *markerchannel.Courier
 	// ShareState is the client of the share coordinators, which store the state of share groups. Deliveries tracks the
 	// records that share group members acquire from the partitions that this node leads.
 	ShareState *persister.Persister
@@ -152,7 +152,7 @@ type Server struct {
 	partitions *partition.Manager
 	groups     Coordinators
 	txns       Coordinators
-	courier    *courier.Courier
+	courier    *markerchannel.Courier
 	events     Events
 	log        *slog.Logger
 	liveness   Liveness

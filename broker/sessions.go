@@ -4,11 +4,11 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/fetchsession"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // Fetch sessions (KIP-227). The broker remembers which partitions a client fetches, and which offsets it last sent for

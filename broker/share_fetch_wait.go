@@ -9,12 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/coordinator/shares/leader"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
-	"github.com/streambus/streambus/shares"
-	"github.com/streambus/streambus/shares/leader"
 )
 
 // shareFetch is one ShareFetch request in progress.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/coordinator/shares/leader"
 	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/shares/leader"
 )
 
 // A client that fails at a batch or a record drops the rest of the response. These tests show that this cannot use up the deliveries of

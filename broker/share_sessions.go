@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/coordinator/shares/leader"
+	"github.com/streambus/streambus/coordinator/shares/persister"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shares"
-	"github.com/streambus/streambus/shares/leader"
-	"github.com/streambus/streambus/shares/persister"
 )
 
 // Share sessions (KIP-932): the broker remembers which partitions a member of a share group fetches from this node. A session belongs to a

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/librdkafka"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/monotime"
 )
 
 const (

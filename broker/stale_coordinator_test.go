@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 

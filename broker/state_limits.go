@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/coordinator/txns"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/nodes"
-	"github.com/streambus/streambus/txns"
 )
 
 // stateLimit limits the memory of a principal's groups or transactional ids on this broker.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security/audit"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/requester"
+	"github.com/streambus/streambus/controller/requester"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

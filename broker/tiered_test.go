@@ -10,14 +10,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/coordinator/shares/leader"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/shares/leader"
-	"github.com/streambus/streambus/tier/carrier"
 )
 
 const tieredPartitions = 100
@@ -27,9 +27,9 @@ func startTiered(t *testing.T, settings ...string) (*testBroker, *objstore.Mem) 
 	e := env.System()
 	e.FS = env.NewMem()
 	bucket := objstore.NewMem(e.Clock)
-	remote, err := carrier.New(carrier.Options{
+	remote, err := remotelog.New(remotelog.Options{
 		Env: e, Store: bucket.Store("", objstore.Options{Env: e, Attempts: 1, Patience: time.Hour}), ClusterID: "C", Dir: "cold",
-		Limits:     carrier.Limits{Copiers: 32, Readers: 32, Clerks: 32},
+		Limits:     remotelog.Limits{Copiers: 32, Readers: 32, Clerks: 32},
 		RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Hour, RetentionInterval: time.Hour,
 	})
 	must(t, err)

@@ -77,7 +77,7 @@ func (values fieldValues) fieldAt(v reflect.Value, path []string) reflect.Value 
 	return values.fieldAt(v.FieldByName(path[0]), path[1:])
 }
 
-// documentedCost is the cost of a value by the formula of internal/resources/README.md.
+// documentedCost is the cost of a value by the formula of internal/system/resources/README.md.
 func documentedCost(v reflect.Value) (cost int) {
 	switch v = reflect.Indirect(v); v.Kind() {
 	case reflect.String:

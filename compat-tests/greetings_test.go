@@ -31,7 +31,7 @@ func TestGRPCExamples(t *testing.T) {
 	b := startBroker(t)
 	for name, command := range map[string]func(t *testing.T) (command, environment []string){
 		"Go": func(*testing.T) ([]string, []string) {
-			return []string{"go", "-C", "..", "run", "./examples/greetings", b.admin}, nil
+			return []string{"go", "-C", "..", "run", "./docs/examples/greetings", b.admin}, nil
 		},
 		"Python": func(t *testing.T) ([]string, []string) {
 			python, stubs := filepath.Join(greetingsFolder(t, "python"), "bin/python"), t.TempDir()
@@ -39,10 +39,10 @@ func TestGRPCExamples(t *testing.T) {
 			if out, err := protoc.CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
-			return []string{python, "../examples/greetings/greetings.py", b.admin}, []string{"PYTHONPATH=" + stubs}
+			return []string{python, "../docs/examples/greetings/greetings.py", b.admin}, []string{"PYTHONPATH=" + stubs}
 		},
 		"JavaScript": func(t *testing.T) ([]string, []string) {
-			return []string{"node", "../examples/greetings/greetings.js", b.admin, "../admin/api"}, []string{"NODE_PATH=" + filepath.Join(greetingsFolder(t, "node"), "node_modules")}
+			return []string{"node", "../docs/examples/greetings/greetings.js", b.admin, "../admin/api"}, []string{"NODE_PATH=" + filepath.Join(greetingsFolder(t, "node"), "node_modules")}
 		},
 		"Java": func(t *testing.T) ([]string, []string) {
 			folder := greetingsFolder(t, "java")

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -3,16 +3,16 @@ package controller
 import (
 	"maps"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // DisklessLevel is the first level of streambus.version with diskless topics. An earlier release would send their
 // references to consumers.
 const DisklessLevel = 6
 
-// DisklessState drives the deletion of WAL objects. Package diskless/gc describes the protocol.
+// DisklessState drives the deletion of WAL objects. Package objstore/diskless/gc describes the protocol.
 type DisklessState struct {
 	// Epoch is the upload epoch in the names of new WAL objects. It is 0 until the first diskless topic is created.
 	Epoch uint32

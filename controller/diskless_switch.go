@@ -1,13 +1,13 @@
 package controller
 
 // A topic becomes diskless at once, because a diskless log may hold ordinary batches. The way back takes two steps. Its leaders first
-// stop writing references, and the metadata notes the upload epoch. When package diskless/gc has found that no replica references
+// stop writing references, and the metadata notes the upload epoch. When package objstore/diskless/gc has found that no replica references
 // that epoch or an earlier one, the note is removed. Until then, the topic is read and tiered like a diskless one.
 
 import (
 	"maps"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -38,4 +38,7 @@
 //
 // Broker 2 then follows broker 3 and rejoins the ISR, and acks=all succeeds again. silent_brokers.go has an example
 // with min.insync.replicas=1, where the controller must also keep the ISR from shrinking.
+//
+// Package balance plans reassignments, and topicconfig interprets the topic configs of the schema registry. Packages lease and
+// brokerepoch are a broker's side of its registration, and requester names the client behind a command.
 package controller

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // DeliveryDelayLevel is the first level of streambus.version with delayed topics and redelivery backoff. An earlier release would deliver
@@ -20,7 +20,7 @@ const FlushPolicyLevel = 8
 // configLevels has the first level of streambus.version at which every release accepts a dynamic config. After a rollback, an earlier
 // release would ignore the config, and might reject all other changes of its resource, or replace all configs of a topic with the defaults.
 //
-// A test compares this table with config/testdata/dynamic_levels.txt, which must list every dynamic config. checkRegistryConfigs gates
+// A test compares this table with internal/config/testdata/dynamic_levels.txt, which must list every dynamic config. checkRegistryConfigs gates
 // the configs of the schema registry. Those for drains and streambus import back are exempt, because they are steps of upgrades and
 // rollbacks, and release 0.1.0 passes over them.
 var configLevels = map[ConfigKind]map[string]int16{

@@ -25,7 +25,7 @@ func TestFlushPolicyNeedsItsLevel(t *testing.T) {
 
 // A test in package config checks that the file lists every dynamic property.
 func TestDynamicConfigsNeedTheirLevels(t *testing.T) {
-	text, err := os.ReadFile("../config/testdata/dynamic_levels.txt")
+	text, err := os.ReadFile("../internal/config/testdata/dynamic_levels.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 package controller
 
 import (
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -1,8 +1,8 @@
 package controller
 
 import (
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/icebergconfig"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/config/icebergconfig"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/registry/topicconfig"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // addInternalReplicas adds replicas to the internal topics when brokers join. A topic that was created in a

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/streambus/streambus/internal/icebergconfig"
+	"github.com/streambus/streambus/internal/config/icebergconfig"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )

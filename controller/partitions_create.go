@@ -3,8 +3,8 @@ package controller
 import (
 	"slices"
 
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // Randomize fills in the seed for replica placement.

@@ -18,7 +18,7 @@ import (
 // The private kinds. Their numbers are stored.
 const (
 	// OriginConfig is the kind of the resource in which a cluster that was imported from Apache Kafka keeps Kafka's last metadata
-	// (takeover.WithOrigin). Requests can neither read nor change it.
+	// (kafkaimport.WithOrigin). Requests can neither read nor change it.
 	OriginConfig       ConfigKind = 110
 	lostReplicasConfig ConfigKind = 111
 	recoveryConfig     ConfigKind = 112
@@ -151,7 +151,7 @@ var privateKinds = []privateKind{
 // bug or a later release can cause. Replay must not reject such text, because older nodes accept it, so each field
 // specifies a fallback that cannot lose records. A textField accepts any text.
 var (
-	// Package takeover encodes and checks this snapshot.
+	// Package kafkaimport encodes and checks this snapshot.
 	originField = textField(OriginConfig, "metadata")
 
 	// The resource of these five is brokerResource, and the key is replicaKey.

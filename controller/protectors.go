@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Under the flush policy "adaptive", a record may be committed before any replica has synced it (replication/adaptive.go). A partition's
+// Under the flush policy "adaptive", a record may be committed before any replica has synced it (partition/replication/adaptive.go). A partition's
 // protectors are the replicas on which its leader relies for that. Only the leader replaces them, with AlterPartition: before it begins
 // to rely on an ISR, and only when the whole ISR has synced all committed records. No election or reassignment removes one. So:
 //

@@ -3,7 +3,7 @@ package controller
 import (
 	"slices"
 
-	"github.com/streambus/streambus/internal/brokerepoch"
+	"github.com/streambus/streambus/controller/brokerepoch"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -3,7 +3,7 @@ package controller
 import (
 	"strconv"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

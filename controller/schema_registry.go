@@ -1,9 +1,9 @@
 package controller
 
 import (
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 var errRegistryRetention = kafkaproto.ErrInvalidConfig.With("The schema registry requires cleanup.policy=compact on %s.", topicconfig.Topic)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // A snapshot is a list of events that rebuild the image from an empty one, so it needs no format of its own. The events

@@ -23,7 +23,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )

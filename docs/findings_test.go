@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/telemetry/catalog"
+	"github.com/streambus/streambus/admin/telemetry/catalog"
+	"github.com/streambus/streambus/internal/health"
 )
 
 var update = flag.Bool("update", false, "regenerate the table of findings and alerts in health.md")

@@ -26,7 +26,7 @@ const renamedPage = "company-logins.md"
 // codeGuides are the pages that lead through the code. They name files by their paths from the repository's root.
 var codeGuides = []string{
 	"ARCHITECTURE.md", "HACKING.md", "../admin/README.md", "../broker/README.md", "../controller/README.md", "../internal/extension/README.md",
-	"../log/README.md", "../telemetry/README.md", "../tools/site/README.md",
+	"../log/README.md", "../admin/telemetry/README.md", "site/README.md",
 }
 
 func read(t *testing.T, path string) string {
@@ -125,7 +125,7 @@ func hasAnchor(page, anchor string) bool {
 }
 
 func TestLinksAndAnchorsResolve(t *testing.T) {
-	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md", "../*/README.md", "../*/*/README.md", "../bench/*.md")...) {
+	for _, page := range append(pages(t), glob(t, "../*/docs/format/*.md", "../*/*/docs/format/*.md", "../*/README.md", "../*/*/README.md", "../*/*/*/README.md", "../test/bench/*.md")...) {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(read(t, page), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
@@ -152,7 +152,7 @@ func TestUserPagesNeedNoPackageReadme(t *testing.T) {
 			continue
 		}
 		for _, m := range packageReadme.FindAllStringSubmatch(read(t, page), -1) {
-			if m[1] != "bench" && !strings.HasPrefix(m[1], "examples/") {
+			if m[1] != "test/bench" {
 				t.Errorf("%s links to %s/README.md: give the fact in place", page, m[1])
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/pernode"
 )
 

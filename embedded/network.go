@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // network is the env.Net of one process. It listens on the node's reserved ports and tracks every socket, so that Kill can close them all.

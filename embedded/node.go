@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/node"
 )
 

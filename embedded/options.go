@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // Options configure a cluster. The zero value is one silent node in memory.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // port is a TCP port on 127.0.0.1, reserved by a socket that is bound but never listens. While the node is stopped, connections to the

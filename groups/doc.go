@@ -3,7 +3,7 @@
 // and timers. Only Replay changes persistent state, both while loading and in operation. The package has no goroutine,
 // lock, clock, file or randomness: inputs carry times and new IDs.
 //
-// Package shard runs one Machine per partition of __consumer_offsets, and holds back each response until the records
+// Package coordinator runs one Machine per partition of __consumer_offsets, and holds back each response until the records
 // before it are committed. A Machine sees the cluster only through Metadata.
 //
 // Each group type has its own subpackage. The types share one ID namespace and the offset storage. All but classic

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/groups/topics"
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )

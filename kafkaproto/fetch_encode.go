@@ -3,7 +3,7 @@ package kafkaproto
 import (
 	"encoding/binary"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // FetchResponse is Fetch's response (versions 0 to 18) with pieces of files for records. It may hold more than the

@@ -3,7 +3,7 @@ package kafkaproto
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // EncodeShareFetch encodes a response to ShareFetch (versions 1 and 2) as EncodeFetch does. records has those of a partition, by its place in the response, whose

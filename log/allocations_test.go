@@ -3,7 +3,7 @@ package log
 import (
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // These tests use the real disk, because the simulated one allocates. A count includes the engine's goroutines, and is rounded down.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -153,7 +153,7 @@ func costWorkloads() []costWorkload {
 		return c
 	}
 	target := cost{1.1, 0.05, 1.1}
-	// Batches below the smallest hole are copied, which costs bytes and space to save disk operations (bench/ageing).
+	// Batches below the smallest hole are copied, which costs bytes and space to save disk operations (test/bench/ageing).
 	copied, copiedOften := cost{1.5, 0.4, 1.22}, cost{1.8, 0.75, 1.22}
 	belowHoles := bulk
 	belowHoles.batchBytes = 100_000

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/internal/concurrency/ratelimit"
+	"github.com/streambus/streambus/internal/disk/diskspace"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/datafile"

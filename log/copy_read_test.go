@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // readMeter counts the reads of WAL files and sorted files. It models a page cache that is empty after reset, and never evicts.

@@ -16,8 +16,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/index"

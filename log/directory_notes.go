@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

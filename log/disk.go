@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/diskspace"
+	"github.com/streambus/streambus/internal/disk/diskspace"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -87,7 +87,7 @@
 //
 // # Parts
 //
-// The packages below internal/ cannot refer to the engine. These are pure, which internal/arch checks:
+// The packages below internal/ cannot refer to the engine. These are pure, which test/arch checks:
 //
 //	format       file headers, frames and control records
 //	indexkey     the keys of the index

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/disk/diskspace"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/flow"
@@ -25,7 +25,7 @@ import (
 // checker (read_errors.go), the writer of the index's parity (index_parity.go) and the rewriter (rewrite.go). Scrub adds the scrubber.
 // Retention, the rewriter's steps and the workers for compaction by key (cleaner.go) run only while there is work.
 //
-// README.md has the order of all locks. internal/arch lists the fields that each component may use. Listeners and
+// README.md has the order of all locks. test/arch lists the fields that each component may use. Listeners and
 // Append.Done are called without any lock.
 type Engine struct {
 	Syncs SyncMeter

@@ -41,7 +41,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"

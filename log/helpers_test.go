@@ -12,8 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/index"

@@ -8,9 +8,9 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/invariants"
-	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/disk/pebbledb"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/invariants"
 )
 
 // An idle log costs only its struct: no goroutine, no file, no buffer.

@@ -28,7 +28,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/diskio"

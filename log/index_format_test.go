@@ -3,7 +3,7 @@ package log
 import (
 	"testing"
 
-	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/disk/pebbledb"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 

@@ -1,6 +1,6 @@
 package log
 
-import "github.com/streambus/streambus/internal/env"
+import "github.com/streambus/streambus/internal/system/env"
 
 // maintainParity updates the parity files at most once per maintenance interval, and has no timer while the index does not change.
 func (e *Engine) maintainParity() {

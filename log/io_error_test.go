@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/datafile"

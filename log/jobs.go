@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/catalog"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pagecache"
+	"github.com/streambus/streambus/internal/disk/pagecache"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/stored"

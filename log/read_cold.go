@@ -9,8 +9,8 @@ package log
 import (
 	"slices"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pagecache"
+	"github.com/streambus/streambus/internal/disk/pagecache"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/iosched"
 	"github.com/streambus/streambus/log/internal/stored"

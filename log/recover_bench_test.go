@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // BenchmarkRecovery opens a directory of 10,000 logs as kill -9 leaves it, with as much in files that are not sealed as there may be

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/fifolock"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
+	"github.com/streambus/streambus/internal/disk/diskspace"
+	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/log/internal/catalog"
 )
 

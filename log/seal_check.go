@@ -3,7 +3,7 @@ package log
 import (
 	"strconv"
 
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 

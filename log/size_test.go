@@ -1,6 +1,6 @@
 package log
 
-// The full-size test: the real engine and a real index, on data files whose bytes are computed. bench/README.md has the method.
+// The full-size test: the real engine and a real index, on data files whose bytes are computed. test/bench/README.md has the method.
 //
 // size_layout_test.go defines the contents of the directory, size_generate_test.go writes it, and size_disk_test.go counts the I/O.
 
@@ -22,8 +22,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"

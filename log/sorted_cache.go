@@ -12,7 +12,7 @@ package log
 import (
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/catalog"
 )
 

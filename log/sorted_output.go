@@ -18,8 +18,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/disk/diskspace"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/iosched"
 )
 

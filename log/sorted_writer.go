@@ -5,7 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 
-	"github.com/streambus/streambus/internal/diskspace"
+	"github.com/streambus/streambus/internal/disk/diskspace"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"

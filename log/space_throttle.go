@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/internal/concurrency/ratelimit"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 const (

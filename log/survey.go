@@ -12,7 +12,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/datafile"
 	"github.com/streambus/streambus/log/internal/format"

@@ -3,7 +3,7 @@ package log
 import (
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // SyncObserver is notified of each sync of the WAL, on the goroutine that runs it. Syncs do not overlap. The methods

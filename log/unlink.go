@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"

@@ -3,7 +3,7 @@ package log
 import (
 	"fmt"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // handleWriteError handles a write that has failed, possibly after writing a part of its frames.

@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/disk/diskspace"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/telemetry"
+	"github.com/streambus/streambus/admin/telemetry/history"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
-	"github.com/streambus/streambus/telemetry"
-	"github.com/streambus/streambus/telemetry/history"
 )
 
 // newAdminAPI creates the RPC server of the admin API.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	adminauth "github.com/streambus/streambus/node/internal/auth/admin"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/security"

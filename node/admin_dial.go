@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/cli/doctor"
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/socket"
+	"github.com/streambus/streambus/internal/network/socket"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

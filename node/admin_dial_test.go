@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/rawconn"
+	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/security"
 )

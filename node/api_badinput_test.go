@@ -16,8 +16,8 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rest"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/invariants"
 )
 
 func TestAPIExplainsBadRequests(t *testing.T) {

@@ -3,10 +3,10 @@ package node
 import (
 	"time"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/monotime"
+	"github.com/streambus/streambus/objstore/backup"
 )
 
 // readBackupKey returns the key of backup.key.file. It returns nil if backups are disabled or no key is configured.

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore/backup"
 )
 
 func TestLostFullCopyAfterUncleanElectionIsAGap(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/brokerepoch"
+	"github.com/streambus/streambus/controller/brokerepoch"
 )
 
 func (d *directory) epochNotes() brokerepoch.Notes {

@@ -7,8 +7,8 @@ import (
 	"net"
 	"runtime"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )

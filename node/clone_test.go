@@ -10,12 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/timeline"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/tier/timeline"
 )
 
 func snapshotOf(disk *env.MemFS) *env.MemFS { return disk.Crash(100, rand.New(rand.NewPCG(1, 1))) }

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/security"
 )

@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/nodes"
@@ -217,11 +217,11 @@ func (c *clusterSecret) saslMechanism() *broker.LoginMechanism {
 }
 
 // peerAuthentication returns the exchange by which this broker authenticates to others, or nil without a secret.
-func (c *clusterSecret) peerAuthentication() *peer.Login {
+func (c *clusterSecret) peerAuthentication() *interbroker.Login {
 	if c.secret == nil {
 		return nil
 	}
-	return &peer.Login{Mechanism: nodes.MechanismName, Optional: c.optional, Exchange: func(send func([]byte) ([]byte, error)) error {
+	return &interbroker.Login{Mechanism: nodes.MechanismName, Optional: c.optional, Exchange: func(send func([]byte) ([]byte, error)) error {
 		return nodes.LogIn(c.secret, c.node, send)
 	}}
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // startConfluentAPIs returns a client of the admin API, and clients with the base paths of the registry and the REST proxy.

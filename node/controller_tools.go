@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // controllerTools serves Kafka's admin tools on a controller's cluster listener.

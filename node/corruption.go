@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/repairplan"
 )

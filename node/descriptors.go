@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/log"
 )
 

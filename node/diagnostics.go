@@ -6,7 +6,7 @@ import (
 	"runtime/pprof"
 	"time"
 
-	"github.com/streambus/streambus/telemetry/recent"
+	"github.com/streambus/streambus/admin/telemetry/recent"
 )
 
 // diagnose returns the implementation of rpc.Options.Diagnose, which collects the recent log and the profiles of this

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/internal/disk/diskspace"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/datadirs"

@@ -15,16 +15,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	kafka "github.com/streambus/streambus/migration/kafkaimport/kafkatest"
 	"github.com/streambus/streambus/node/internal/datadirs"
-	"github.com/streambus/streambus/takeover/disk"
-	kafka "github.com/streambus/streambus/takeover/kafkatest"
 )
 
 const ownMetadataDir = "metadata.log.dir=meta"

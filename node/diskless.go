@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/diskless/gc"
-	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/node/internal/ownership"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/diskless/gc"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 // disklessFlushTimeout limits how long a shutdown waits for the batches that it has received to be uploaded.

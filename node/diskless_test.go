@@ -21,13 +21,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 // zones are three nodes with gateways, and the diskless topic orders, whose only partition node 2 leads.
@@ -320,7 +320,7 @@ func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 			t.Fatalf("the fetch has the error code %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
 		}
 		store := z.nodes[1].stores.store
-		if found, err := carrier.Verify(t.Context(), store, true, func(int64) {}); err != nil || len(found.WALObjects) != 2 {
+		if found, err := remotelog.Verify(t.Context(), store, true, func(int64) {}); err != nil || len(found.WALObjects) != 2 {
 			t.Errorf("verify found the WAL objects %q, error %v", found.WALObjects, err)
 		}
 		options := cli.NewConsumeOptions("orders")

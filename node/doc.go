@@ -17,6 +17,7 @@
 //   - internal/liveness keeps Metadata responses from naming a crashed broker, and probes brokers while there is no
 //     controller.
 //   - internal/monitor collects the cluster snapshot that package health evaluates.
+//   - internal/multiplex carries many connections over one.
 //   - internal/ownership implements the writer token, which keeps a clone of the cluster from writing to its object
 //     store.
 //   - internal/repairplan decides whether startup may repair a corrupt log directory from other brokers.

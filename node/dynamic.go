@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/partition"
 )
 

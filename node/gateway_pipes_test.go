@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // fill writes a record of each length to each partition, and returns connections to the ordinary listeners of their leaders.

@@ -3,10 +3,10 @@ package node
 import (
 	"time"
 
+	"github.com/streambus/streambus/coordinator"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shard"
 )
 
 // openGroups creates the host of the group coordinators. The host starts a coordinator when this node becomes the
@@ -14,9 +14,9 @@ import (
 func (n *Node) openGroups() {
 	c := n.o.Config
 	n.groups = n.newShareParts()
-	n.groups.Host = shard.NewHost(shard.Options{
+	n.groups.Host = coordinator.NewHost(coordinator.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Topic: kafkaproto.OffsetsTopic, Partitions: n.manager,
-		New: func(int32, kafkaproto.LeaderEpoch) shard.Machine {
+		New: func(int32, kafkaproto.LeaderEpoch) coordinator.Machine {
 			return groups.New(cluster.Options(c, n.quorum.Image()))
 		},
 		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: n.groups.state,

@@ -5,9 +5,9 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/link"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/migration/link"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/node/internal/eventlog"
 	"github.com/streambus/streambus/node/internal/monitor"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // BenchmarkHealth reports the CPU time of the whole process for one report on a node that leads 30,000 partitions. The wall time is

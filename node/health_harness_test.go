@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )

@@ -23,12 +23,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/cli/doctor"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/diagnosis"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/cli/doctor"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/diagnosis"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )

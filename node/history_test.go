@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/admin/telemetry"
+	"github.com/streambus/streambus/admin/telemetry/history"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
-	"github.com/streambus/streambus/telemetry"
-	"github.com/streambus/streambus/telemetry/history"
 )
 
 // Each node records metrics of the partitions and groups that it serves. Any node returns those of the whole cluster.

@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	adminauth "github.com/streambus/streambus/node/internal/auth/admin"
 	"github.com/streambus/streambus/node/internal/startup"
 	"github.com/streambus/streambus/security/certs"

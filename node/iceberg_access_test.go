@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 func TestIcebergTableShowsOnlyPermittedSchemas(t *testing.T) {

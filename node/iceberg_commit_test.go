@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 func (w *icebergTest) metadataDir(table string) string {

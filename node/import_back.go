@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/takeover"
-	"github.com/streambus/streambus/takeover/disk"
+	"github.com/streambus/streambus/migration/kafkaimport"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
 )
 
 // stopDelay is how long a node keeps running after the last step of a rollback, so that the other nodes and the command
@@ -46,7 +46,7 @@ type rollbackStep struct {
 
 // watchImportRollback makes a node of an imported cluster execute the rollback steps that appear in the metadata.
 func (n *Node) watchImportRollback() *importRollback {
-	w := &importRollback{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return takeover.Origin(n.quorum.Image()) })}
+	w := &importRollback{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return kafkaimport.Origin(n.quorum.Image()) })}
 	if n.quorum.Image().Config(controller.OriginConfig, "") != nil {
 		n.quorum.Watch(func(next *controller.Image, _ controller.Changes) { w.begin(next.BackStep()) })
 	}
@@ -170,7 +170,7 @@ func (w *importRollback) handleRequest(request []byte) ([]byte, error) {
 }
 
 func (w *importRollback) describePlan(origin, now *controller.Image) ([]byte, error) {
-	plan := cli.BackPlan{Step: now.BackStep(), Commands: takeover.Changes(origin, now)}
+	plan := cli.BackPlan{Step: now.BackStep(), Commands: kafkaimport.Changes(origin, now)}
 	back, err := w.plan()
 	if err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/takeover"
+	"github.com/streambus/streambus/migration/kafkaimport"
 )
 
 // canGoBack reports whether this node was imported from KRaft, and `import finish` has not run on it.
@@ -18,7 +18,7 @@ func (n *Node) checkFeatureUpdates(updates []controller.FeatureUpdate) error {
 	if image.Config(controller.OriginConfig, "") == nil {
 		return nil
 	}
-	origin, err := takeover.Origin(image)
+	origin, err := kafkaimport.Origin(image)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (n *Node) checkFeatureUpdates(updates []controller.FeatureUpdate) error {
 			levels[u.Name] = u.Level
 		}
 	}
-	raised := takeover.RaisedFeatures(origin, levels)
+	raised := kafkaimport.RaisedFeatures(origin, levels)
 	if len(raised) == 0 {
 		return nil
 	}

@@ -5,15 +5,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	kafka "github.com/streambus/streambus/migration/kafkaimport/kafkatest"
 	"github.com/streambus/streambus/security"
-	"github.com/streambus/streambus/takeover/disk"
-	kafka "github.com/streambus/streambus/takeover/kafkatest"
 )
 
 // startImportedNode imports a Kafka of one node without topics, and starts it with further settings.

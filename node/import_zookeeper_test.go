@@ -5,11 +5,11 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
-	"github.com/streambus/streambus/takeover/disk"
-	kafka "github.com/streambus/streambus/takeover/kafkatest"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	kafka "github.com/streambus/streambus/migration/kafkaimport/kafkatest"
 )
 
 // Otherwise the first election would decide which ACLs and users the cluster has.

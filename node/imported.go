@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/takeover"
-	"github.com/streambus/streambus/takeover/disk"
+	"github.com/streambus/streambus/migration/kafkaimport"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	"github.com/streambus/streambus/objstore/backup"
 )
 
 // openImport replaces the configured directories with those that `streambus import` has created from them, if there was
@@ -103,7 +103,7 @@ func (n *Node) removeBootstrapImage() error {
 // again after it has registered cannot make this claim, and counts as a broker with a new disk.
 func (n *Node) inheritKafkaRegistration(c *controller.RegisterBroker) {
 	before, known := n.quorum.Image().Broker(c.ID)
-	if n.kafka.imported != nil && known && slices.Equal(before.Directories, [][16]byte{takeover.KafkaDirectory}) {
-		c.Directories, c.Clean = append(c.Directories, takeover.KafkaDirectory), c.Clean && n.kafka.imported.Clean()
+	if n.kafka.imported != nil && known && slices.Equal(before.Directories, [][16]byte{kafkaimport.KafkaDirectory}) {
+		c.Directories, c.Clean = append(c.Directories, kafkaimport.KafkaDirectory), c.Clean && n.kafka.imported.Clean()
 	}
 }

@@ -10,15 +10,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	kafka "github.com/streambus/streambus/migration/kafkaimport/kafkatest"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/takeover/disk"
-	kafka "github.com/streambus/streambus/takeover/kafkatest"
 )
 
 // importedDisk returns the imported disk of a Kafka node. Node 1 is a controller. Of the brokers 2 to 4, the last one

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // withContext gives the nodes of a test another context.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/metadatadir"
-	"github.com/streambus/streambus/takeover/disk"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
 )
 
 // kafkaMigration describes the data of an Apache Kafka node that previously ran in this node's directories.

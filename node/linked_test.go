@@ -6,14 +6,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/takeover/disk"
-	kafka "github.com/streambus/streambus/takeover/kafkatest"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	kafka "github.com/streambus/streambus/migration/kafkaimport/kafkatest"
 )
 
 // Node 2's first check finds the corruption before node 3, which has the records, is started. No client reads them.

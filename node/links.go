@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/link"
+	"github.com/streambus/streambus/migration/link"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
 )

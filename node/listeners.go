@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/security"

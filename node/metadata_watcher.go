@@ -2,10 +2,10 @@ package node
 
 import (
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/coordinator/txns"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/cluster"
-	"github.com/streambus/streambus/shares"
-	"github.com/streambus/streambus/txns"
 )
 
 // metadataWatcher returns a function that applies each new metadata image to this node. The order matters: partitions

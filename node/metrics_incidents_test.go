@@ -12,15 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/telemetry/history"
+	"github.com/streambus/streambus/admin/telemetry/lag"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/telemetry/history"
-	"github.com/streambus/streambus/telemetry/lag"
 )
 
 // These tests cause incidents, and check the series that the alerts of Strimzi and Confluent and the users of kafka_exporter read.

@@ -13,30 +13,30 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/streambus/streambus/admin/telemetry"
+	"github.com/streambus/streambus/admin/telemetry/lag"
+	"github.com/streambus/streambus/admin/telemetry/recent"
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/coalesce"
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/coordinator"
+	"github.com/streambus/streambus/coordinator/txns/markerchannel"
+	"github.com/streambus/streambus/internal/concurrency/coalesce"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/disk/diskspace"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/multiplex"
-	"github.com/streambus/streambus/internal/pause"
-	"github.com/streambus/streambus/internal/resources"
-	"github.com/streambus/streambus/link"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
+	"github.com/streambus/streambus/internal/system/resources"
+	"github.com/streambus/streambus/migration/link"
 	"github.com/streambus/streambus/node/internal/datadirs"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
+	"github.com/streambus/streambus/node/internal/multiplex"
 	"github.com/streambus/streambus/node/internal/replicacheck"
 	"github.com/streambus/streambus/node/internal/stall"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/peer"
-	"github.com/streambus/streambus/shard"
-	"github.com/streambus/streambus/telemetry"
-	"github.com/streambus/streambus/telemetry/lag"
-	"github.com/streambus/streambus/telemetry/recent"
-	"github.com/streambus/streambus/txns/courier"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 // Options configure a Node. Config, Env and Logger are required.
@@ -77,13 +77,13 @@ type Node struct {
 	quorum           *quorum.Quorum
 	manager          *partition.Manager
 	stores           objectStores
-	peers            *peer.Pool
+	peers            *interbroker.Pool
 	liveness         *liveness.Monitor
 	catchUps         coalesce.Group // coalesces calls of syncMetadata
 	groups           groupParts
-	txns             *shard.Host
+	txns             *coordinator.Host
 	secret           clusterSecret
-	markerSender     *courier.Courier
+	markerSender     *markerchannel.Courier
 	server           *broker.Server
 	monitor          *monitor.Monitor
 	lag              *lag.Sampler // nil on a dedicated controller

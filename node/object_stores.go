@@ -10,20 +10,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/diskless/gc"
-	"github.com/streambus/streambus/iceberg"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/node/internal/storehook"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/diskless/gc"
+	"github.com/streambus/streambus/objstore/iceberg"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 const (
@@ -43,11 +43,11 @@ const (
 
 // objectStores holds a node's object stores and the components that use them.
 type objectStores struct {
-	store      *objstore.Store  // for tiered storage and backups, guarded; nil if there is none
-	guard      *ownership.Guard // permits the writes to store; nil without one
-	unguarded  *objstore.Store  // only for the cluster's marker, which belongs to no timeline
-	remoteLogs *carrier.Carrier // nil without tiered storage
-	backupKey  *backup.Key      // encrypts the secrets in backups; may be nil
+	store      *objstore.Store    // for tiered storage and backups, guarded; nil if there is none
+	guard      *ownership.Guard   // permits the writes to store; nil without one
+	unguarded  *objstore.Store    // only for the cluster's marker, which belongs to no timeline
+	remoteLogs *remotelog.Carrier // nil without tiered storage
+	backupKey  *backup.Key        // encrypts the secrets in backups; may be nil
 
 	backups atomic.Pointer[backup.Writer] // nil unless backups run
 	sweep   storeSweep                    // of the active controller
@@ -114,7 +114,7 @@ func (n *Node) openProbed(ctx context.Context, property string, o objstore.Optio
 }
 
 // openTieredStorage opens the object store and, if tiered storage is enabled, creates the remote log manager
-// (carrier.Carrier).
+// (remotelog.Carrier).
 func (n *Node) openTieredStorage(ctx context.Context) error {
 	if err := n.openStore(ctx); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (n *Node) openTieredStorage(ctx context.Context) error {
 	events := n.metrics.TierEvents()
 	events.LostDropped = n.monitor.Local.BackupObjectLost
 	var err error
-	n.stores.remoteLogs, err = carrier.New(carrier.Options{
+	n.stores.remoteLogs, err = remotelog.New(remotelog.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
 		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.layout.With(timeline.SeedDir), BackedUp: c.Bool("backup.enable"),
 		Stale: n.stores.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true, DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
@@ -221,8 +221,8 @@ func (n *Node) storeJobs(report func(jobs.Sample)) {
 }
 
 // storeLimits returns the currently configured concurrency and rate limits of tiered storage.
-func storeLimits(c *config.Config) carrier.Limits {
-	return carrier.Limits{
+func storeLimits(c *config.Config) remotelog.Limits {
+	return remotelog.Limits{
 		Copiers: c.Int("remote.log.manager.copier.thread.pool.size"), Readers: c.Int("remote.log.reader.threads"),
 		Clerks:   c.Int("remote.log.manager.expiration.thread.pool.size"),
 		CopyRate: c.Int64("remote.log.manager.copy.max.bytes.per.second"), ReadRate: c.Int64("remote.log.manager.fetch.max.bytes.per.second"),

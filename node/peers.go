@@ -10,7 +10,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/node/internal/liveness"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 // These timeouts allow for a round-trip time of 1 s.
@@ -23,9 +23,9 @@ const (
 // does not connect yet.
 func (n *Node) openPeers() {
 	failed := func(id int32, _ int, err error) { n.liveness.ConnectionFailed(id, err) }
-	n.peers = peer.NewPool(peer.Options{
+	n.peers = interbroker.NewPool(interbroker.Options{
 		Net: n.listenerSecurity.tls.interBrokerNet(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerAuthentication(),
-		DialTimeout: peerDialTimeout, HandshakeTimeout: peerHandshakeTimeout, Logger: n.log, Events: peer.Events{Lost: failed, Failed: failed},
+		DialTimeout: peerDialTimeout, HandshakeTimeout: peerHandshakeTimeout, Logger: n.log, Events: interbroker.Events{Lost: failed, Failed: failed},
 		FollowerTimeout: n.o.Config.Duration("replica.socket.timeout.ms"),
 	})
 	n.liveness = liveness.New(n.ctx, liveness.Options{
@@ -35,7 +35,9 @@ func (n *Node) openPeers() {
 }
 
 // statusPeer implements broker.Options.Peer.
-func (n *Node) statusPeer(id int32) kmsg.Requestor { return n.peers.Requestor(id, peer.HealthLane) }
+func (n *Node) statusPeer(id int32) kmsg.Requestor {
+	return n.peers.Requestor(id, interbroker.HealthLane)
+}
 
 // brokerAddress returns the address of a broker's inter-broker listener.
 //

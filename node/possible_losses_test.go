@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 

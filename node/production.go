@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health/production"
 	clusterauth "github.com/streambus/streambus/node/internal/auth/cluster"
 	"github.com/streambus/streambus/node/internal/auth/sasl"
 	"github.com/streambus/streambus/security"

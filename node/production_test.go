@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/production"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health/production"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 

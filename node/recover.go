@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/datadirs"
 )

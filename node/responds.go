@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/rawconn"
+	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/security"
 )
 

@@ -20,16 +20,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/storehook"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/objstore/backup"
 )
 
 var restoreSeed = flag.Uint64("restore-seed", 1, "first seed of the tests that compare restore points with a model")

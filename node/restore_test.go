@@ -19,13 +19,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 // backupTest is a node with a store in a directory. The test runs the rounds of its backup. It cannot run in a bubble: the
@@ -186,7 +186,7 @@ func (b *backupTest) expectServed(topic, want string) {
 }
 
 func (b *backupTest) problems() []string {
-	tiers, err := carrier.Verify(b.Context(), b.store, true, func(int64) {})
+	tiers, err := remotelog.Verify(b.Context(), b.store, true, func(int64) {})
 	b.check(err)
 	chunks, err := backup.VerifyAll(b.Context(), b.store, b.options.Key, true, func(int64) {})
 	b.check(err)

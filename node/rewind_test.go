@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/tier"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/tier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 // startAlone returns zones with only node 1, which has backups and the diskless topic "other".
@@ -126,7 +126,7 @@ func TestRewindKeepsWhatAnOlderRetentionDeletes(t *testing.T) {
 
 func (z *zones) salvage(name string) (offsets []kafkaproto.Offset) {
 	topic, _ := z.nodes[1].quorum.Image().Topic(name)
-	s, err := carrier.OpenSalvage(z.t.Context(), z.nodes[1].stores.store, carrier.SalvageOptions{Topic: topic.ID, Partitions: 1})
+	s, err := remotelog.OpenSalvage(z.t.Context(), z.nodes[1].stores.store, remotelog.SalvageOptions{Topic: topic.ID, Partitions: 1})
 	z.check(err)
 	_, err = s.Read(z.t.Context(), func(_ int32, r kafkaproto.Record) error {
 		offsets = append(offsets, r.Offset)

@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/peer"
-	"github.com/streambus/streambus/telemetry/history"
-	"github.com/streambus/streambus/telemetry/lag"
+	"github.com/streambus/streambus/admin/telemetry/history"
+	"github.com/streambus/streambus/admin/telemetry/lag"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 // startSampling periodically samples what a request cannot compute on demand: the lag and the diagnosis of the groups that this node
@@ -41,19 +41,19 @@ func (n *Node) lagSampler() *lag.Sampler {
 		Coordinator: n.groups.Submit, Shares: n.groups.state.Ask, MemoryBytes: int64(n.settings.budget.memory) / diagnosisShare,
 		Ask: func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
 			if req.Key() != int16(kmsg.ListOffsets) { // the other node may first take a sample, which must not queue behind such requests
-				return n.peers.Do(ctx, node, peer.HealthLane, req)
+				return n.peers.Do(ctx, node, interbroker.HealthLane, req)
 			}
-			return n.peers.Do(ctx, node, peer.LagLane, req)
+			return n.peers.Do(ctx, node, interbroker.LagLane, req)
 		},
 	})
 }
 
 // brokerPing returns a function that sends another broker a request without any effect, and waits for the response.
-func brokerPing(peers *peer.Pool) func(context.Context, int32) error {
+func brokerPing(peers *interbroker.Pool) func(context.Context, int32) error {
 	return func(ctx context.Context, node int32) error {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.ReplicaID = -1
-		_, err := peers.Do(ctx, node, peer.LagLane, req)
+		_, err := peers.Do(ctx, node, interbroker.LagLane, req)
 		return err
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // BenchmarkSample is what a node does every 5 s, with 10,000 topics and 1,000 groups, each of which reads ten of them. It may take 100 ms of CPU.

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/telemetry/lag"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
-	"github.com/streambus/streambus/telemetry/lag"
 )
 
 // lagOf takes samples on all nodes until one of them knows how far a group is behind in the one partition that it reads.

@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/admin/registry"
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/registry"
-	registryclient "github.com/streambus/streambus/registry/client"
-	"github.com/streambus/streambus/registry/topicconfig"
+	registryclient "github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/security"
 )
 

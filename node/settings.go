@@ -7,14 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // settings are the validated values that a node reads from its configuration at startup.

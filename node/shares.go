@@ -1,20 +1,20 @@
 package node
 
 import (
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator"
+	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/coordinator/shares/deadletter"
+	shareleader "github.com/streambus/streambus/coordinator/shares/leader"
+	"github.com/streambus/streambus/coordinator/shares/persister"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shard"
-	"github.com/streambus/streambus/shares"
-	shareleader "github.com/streambus/streambus/shares/leader"
-	"github.com/streambus/streambus/shares/letters"
-	"github.com/streambus/streambus/shares/persister"
 )
 
 // groupParts are the group coordinators and the additional components of share groups.
 type groupParts struct {
-	*shard.Host
-	shares     *shard.Host // the share coordinators
+	*coordinator.Host
+	shares     *coordinator.Host // the share coordinators
 	state      *persister.Persister
 	deliveries *shareleader.Leader
 }
@@ -27,13 +27,13 @@ func (n *Node) newShareParts() (g groupParts) {
 	g.deliveries = &shareleader.Leader{Clock: n.o.Env.Clock, State: g.state, Logger: n.log, Options: func(group string) shareleader.Options {
 		return shareleader.OptionsOf(c, image(), group)
 	}}
-	g.deliveries.Send = (&letters.Sender{
+	g.deliveries.Send = (&deadletter.Sender{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Config: c, Image: image, Peers: n.peers, Partitions: n.manager, Submit: n.quorum.Submit, Ending: n.ctx,
 		Logger: n.log, Written: n.metrics.DeadLetters,
 	}).Send
-	g.shares = shard.NewHost(shard.Options{
+	g.shares = coordinator.NewHost(coordinator.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Topic: kafkaproto.ShareGroupsTopic, Partitions: n.manager,
-		New: func(partition int32, _ kafkaproto.LeaderEpoch) shard.Machine {
+		New: func(partition int32, _ kafkaproto.LeaderEpoch) coordinator.Machine {
 			return shares.New(partition, persister.Metadata(c, image()))
 		},
 		Timer: func(key string) any { return shares.TimerFired{Key: key} }, Writes: shares.Writes, Courier: g.state,

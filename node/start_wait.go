@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // A starting node waits for the quorum indefinitely, unless one of these properties sets a timeout. Exiting would fix

@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 // stored returns the files of the store that match a pattern below the timeline's root.
@@ -161,7 +161,7 @@ func TestHealthCarriesTheResultOfBackupVerify(t *testing.T) {
 		store, o := z.nodes[1].stores.unguarded, onCallAt(t, z.nodes[3])
 		verify := func(deep bool, key *backup.Key) error {
 			started := time.Now()
-			tiered, err := carrier.Verify(t.Context(), store, deep, func(int64) {})
+			tiered, err := remotelog.Verify(t.Context(), store, deep, func(int64) {})
 			z.check(err)
 			v, err := backup.VerifyAll(t.Context(), store, key, deep, func(int64) {})
 			z.check(err)

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 // minClockStep is the step of the wall clock that matters to delays of days.
@@ -113,11 +113,11 @@ func (n *Node) sweepOnce(ctx context.Context, store *objstore.Store) error {
 	for _, id := range retired {
 		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
 	}
-	o := carrier.Options{
+	o := remotelog.Options{
 		Env: n.o.Env, Store: store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(c),
 		Quarantine: max(minAge, minAge+gained), // the addition may overflow
 		KeepUntil:  func() time.Time { return quarantineEnd(c, image).Add(gained) },
 		Tiered:     func(id kafkaproto.TopicID) bool { return tiered[id] },
 	}
-	return errors.Join(err, carrier.Sweep(ctx, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
+	return errors.Join(err, remotelog.Sweep(ctx, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
 }

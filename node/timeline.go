@@ -8,16 +8,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/backoff"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 const (

@@ -3,7 +3,7 @@ package node
 import (
 	"os"
 
-	"github.com/streambus/streambus/telemetry/tracing"
+	"github.com/streambus/streambus/admin/telemetry/tracing"
 )
 
 // startTracing starts the OTLP exporters: for spans if requests are sampled, and for client metrics if

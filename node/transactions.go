@@ -2,19 +2,19 @@ package node
 
 import (
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator"
+	"github.com/streambus/streambus/coordinator/txns"
+	"github.com/streambus/streambus/coordinator/txns/markerchannel"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/shard"
-	"github.com/streambus/streambus/txns"
-	"github.com/streambus/streambus/txns/courier"
 )
 
 // openTransactions creates the host of the transaction coordinators, and completes the marker sender. The host starts a
 // coordinator when this node becomes the leader of its partition.
 func (n *Node) openTransactions() {
 	c := n.o.Config
-	n.txns = shard.NewHost(shard.Options{
+	n.txns = coordinator.NewHost(coordinator.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Topic: kafkaproto.TransactionsTopic, Partitions: n.manager,
-		New: func(_ int32, epoch kafkaproto.LeaderEpoch) shard.Machine {
+		New: func(_ int32, epoch kafkaproto.LeaderEpoch) coordinator.Machine {
 			return txns.New(n.transactionOptions(n.quorum.Image()), int32(epoch))
 		},
 		Timer: func(key string) any { return txns.TimerFired{Key: key} }, Writes: txns.Writes, Courier: n.markerSender,
@@ -24,14 +24,14 @@ func (n *Node) openTransactions() {
 	n.markerSender.Partitions, n.markerSender.Transactions, n.markerSender.Groups = n.manager, n.txns, n.groups.Host
 }
 
-// newMarkerSender creates the component that sends transaction markers and verification requests (courier.Courier). The
+// newMarkerSender creates the component that sends transaction markers and verification requests (markerchannel.Courier). The
 // partitions need it before the coordinators exist, so openTransactions sets its remaining fields.
-func (n *Node) newMarkerSender() *courier.Courier {
+func (n *Node) newMarkerSender() *markerchannel.Courier {
 	c := n.o.Config
-	return &courier.Courier{
+	return &markerchannel.Courier{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: n.quorum.Image, Peers: n.peers,
-		Settings: func() courier.Settings {
-			return courier.Settings{
+		Settings: func() markerchannel.Settings {
+			return markerchannel.Settings{
 				VerifyClients: c.Bool("transaction.partition.verification.enable"),
 				RetryBackoff:  c.Duration("add.partitions.to.txn.retry.backoff.ms"),
 				RetryTime:     min(c.Duration("add.partitions.to.txn.retry.backoff.max.ms"), c.Duration("request.timeout.ms")),

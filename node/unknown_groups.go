@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/security"
 )
 

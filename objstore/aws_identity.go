@@ -10,7 +10,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // AWSIdentity selects the credentials for requests to other AWS services. The zero value selects those of s3:// stores.

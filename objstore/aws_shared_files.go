@@ -11,7 +11,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/config"
 
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // readAWSProfile reads a profile from the shared config and credentials files. Only the default profile may be absent.

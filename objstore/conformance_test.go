@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // TestMain makes sure that no test finds the credentials of whoever runs it, or looks for those of the machine.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // dirStore stores objects as files. Several machines can share the directory if its file locks work across them, as with NFSv4.

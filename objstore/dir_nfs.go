@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // An NFS client caches attributes, and both the presence and the absence of directory entries, for up to a minute. A lock refreshes only the

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // hookedContext calls a function whenever an operation checks for cancellation.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // quickClock ends each pause at once and notes how long it would have been. Its time stands still.

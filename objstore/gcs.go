@@ -17,7 +17,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/google"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // gcsStore is the backend for the JSON API of Google Cloud Storage. A version is an object's generation. It uses Application Default

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Mem is a bucket in memory, for tests and the simulator. It behaves as S3 does: the version of an object is the MD5 of its bytes, so equal bytes are

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // handlerTransport answers requests without a network.

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // The servers here answer as Google's and Azure's documentation says, for the calls that this package makes, from a bucket in memory. The

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/backoff"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Version identifies the content of an object. S3 derives it from the bytes, so equal bytes have the same version. A caller that

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Open returns the store that a URL names. It makes no request, so a store that can't be reached is found by the first call; see Probe.

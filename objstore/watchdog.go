@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 var errTimeout = errors.New("request timed out")

@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // A leader closes its claim after minClaimIdle without an acks=1 write. If it needs another one within maxClaimIdle, it keeps that

@@ -8,7 +8,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // pendingAppend is an append in progress. While it waits for its acks, it corresponds to Kafka's DelayedProduce for one

@@ -2,7 +2,7 @@ package partition
 
 // The flush policy "adaptive"
 //
-// replication/adaptive.go has the rule and its invariants. This file decides which replicas of this node rely on their ISR. Such a
+// partition/replication/adaptive.go has the rule and its invariants. This file decides which replicas of this node rely on their ISR. Such a
 // replica defers its syncs, and lets unsynced records count: as a leader through replication.Leader.RelyOn, and as a follower by sending
 // relaxed reports (follower_report.go). Every other replica of an adaptive topic is exactly one under "always", so the replicas of a
 // partition need not agree.
@@ -24,7 +24,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // startAdaptive returns a partition with the leader 1 and replicas in three racks, once they rely on each other.

@@ -22,7 +22,7 @@ package partition
 
 import (
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 type leaderState int8

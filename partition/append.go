@@ -4,11 +4,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/registry/topicconfig"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // AppendRequest is a request to append record batches.

@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // authorityCheckInterval is how often a broker without a lease checks its leaders for waiting requests that must fail.

@@ -13,15 +13,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/replication"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // testCluster runs three nodes in one process, with real storage engines on in-memory disks, a network that a test can
@@ -54,7 +54,7 @@ type clusterNode struct {
 	epoch   int64
 	dir     *log.Directory
 	engine  *log.Engine
-	carrier *carrier.Carrier
+	carrier *remotelog.Carrier
 	manager *Manager
 	retried sync.Map // operations that Events.Retrying has reported
 	missed  bool     // it has missed images while it was isolated

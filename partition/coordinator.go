@@ -3,7 +3,7 @@ package partition
 import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // This file has the methods for a coordinator that stores its records in the partition. The coordinator passes the

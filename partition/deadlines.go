@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // deadlines times out the waiting appends of all partitions with one timer. The heap has one entry for each partition

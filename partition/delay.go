@@ -16,10 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 // maxCleanupGrace bounds the time that consumers get to read a due record before retention or compaction may remove it.
@@ -66,7 +66,7 @@ type dueCache struct {
 func (g *DeliveryGate) Delayed() bool { return g.p.topic.Load().delay > 0 }
 
 // due returns the due offset, which is at most high. With an error, the offset is a lower bound. After
-// carrier.ErrLoading, the waiters fire when the search can continue.
+// remotelog.ErrLoading, the waiters fire when the search can continue.
 func (g *DeliveryGate) due(high kafkaproto.Offset) (duePosition, error) {
 	p := g.p
 	delay := p.topic.Load().delay
@@ -202,7 +202,7 @@ func (g *DeliveryGate) read(r *ReadRequest, res *ReadResult) (atEnd bool) {
 		// A consumer is past the due offset if the delay was raised. It must not see a negative lag.
 		res.HighWatermark = min(res.HighWatermark, max(due.offset, r.Offset))
 		res.LastStable = min(res.LastStable, res.HighWatermark)
-	} else if r.Offset >= due.offset && !errors.Is(err, carrier.ErrLoading) {
+	} else if r.Offset >= due.offset && !errors.Is(err, remotelog.ErrLoading) {
 		res.Err = p.readError(err)
 		return false
 	}
@@ -234,7 +234,7 @@ func (g *DeliveryGate) awaitDue(high kafkaproto.Offset, deadline time.Time) (kaf
 			return kafkaproto.NoOffset, errNotLeader
 		case err == nil:
 			return due.offset, nil
-		case !errors.Is(err, carrier.ErrLoading):
+		case !errors.Is(err, remotelog.ErrLoading):
 			return kafkaproto.NoOffset, p.readError(err)
 		}
 		select {

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 var (

@@ -8,11 +8,11 @@ import (
 	"math"
 	"time"
 
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/bufferpool"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 // ReferenceMode selects what a consumer's read of a diskless partition returns.
@@ -112,7 +112,7 @@ func (t *tiering) has(offset kafkaproto.Offset) bool {
 }
 
 // referTo replaces a read from tiered storage with references to the same batches.
-func (r *ReadResult) referTo(at carrier.Location) {
+func (r *ReadResult) referTo(at remotelog.Location) {
 	read := r.Read
 	defer read.Release()
 	batches, err := read.Append(bufferpool.Get(read.Bytes)[:0])

@@ -23,4 +23,6 @@
 //   - The object store: tiering.go, store_wait.go and stray_references.go.
 //
 // Package internal/slowdisk decides whether a log directory is far slower than its peers.
+//
+// Package replication decides the high watermark and the ISR. Package interbroker sends requests to other nodes.
 package partition

@@ -36,11 +36,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/backoff"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // fetchCycle is the state that a fetcher carries from one request to the next: its partitions, its fetch session

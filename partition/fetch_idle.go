@@ -26,7 +26,7 @@ package partition
 import (
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // maxIdleFetchWait is part of the definition of kafkaproto.TagIdle. It is below leaderResponseGrace.

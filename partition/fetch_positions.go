@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/diagnosis"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/health/diagnosis"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

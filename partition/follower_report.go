@@ -22,7 +22,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // syncsAtOnce reports whether the follower's own policy is "always" at present.

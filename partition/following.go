@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // followerState is the state of a follower replica in one leader epoch. Each epoch gets a new followerState. Work that

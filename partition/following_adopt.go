@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/replication"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // stateDownload reads the state with which a follower continues after tiered records. Partition.mu guards its fields.
@@ -16,7 +16,7 @@ type stateDownload struct {
 	fetchOffset kafkaproto.Offset // that the leader has only in tiered storage
 	cancel      context.CancelFunc
 	done        bool
-	state       carrier.State
+	state       remotelog.State
 	err         error
 }
 
@@ -84,7 +84,7 @@ func (fc *fetchCycle) startStateDownload(f *followerState) error {
 	return nil
 }
 
-func (f *followerState) adopt(s carrier.State) error {
+func (f *followerState) adopt(s remotelog.State) error {
 	return f.mutateLog(func() error {
 		if ends := f.p.log().Ends(); ends.Next > ends.Local {
 			if err := f.truncateAll(); err != nil { // tiered storage has all of the local records

@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 func TestFollowerReportsStartThatRetentionMoved(t *testing.T) {

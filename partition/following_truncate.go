@@ -13,7 +13,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 var (

@@ -19,11 +19,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension/handover"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 var errHandoverExpired = errors.New("no new leader was announced in time, so this broker accepts writes again")

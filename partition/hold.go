@@ -84,7 +84,7 @@ func (h cleanupHold) HeldFrom(id kafkaproto.TopicPartition) kafkaproto.Offset {
 	return p.backupRetentionLimit()
 }
 
-// HeldFrom implements carrier.HeldSource.
+// HeldFrom implements remotelog.HeldSource.
 func (t *tiering) HeldFrom() (from kafkaproto.Offset, maxBytes int64) {
 	topic := t.p.topic.Load()
 	if !topic.iceberg {

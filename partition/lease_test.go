@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // leaselessLeader returns a partition with one committed record, whose leader, node 1, has lost its lease and keeps its ISR.

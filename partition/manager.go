@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 // Options holds the dependencies of a Manager. Env, Dirs and Config are required.
@@ -43,7 +43,7 @@ type Options struct {
 	DiskBypass Quorum
 	// Carrier is the remote log manager, which uploads the logs of tiered topics to an object store. It is nil without
 	// an object store.
-	Carrier *carrier.Carrier
+	Carrier *remotelog.Carrier
 	// Diskless uploads and reads the records of diskless topics. It is nil without an object store.
 	Diskless *diskless.Service
 	// Lease returns the time until which the controller will not replace this broker for missing heartbeats
@@ -110,7 +110,7 @@ type Manager struct {
 	peers        Peers
 	lease        func() time.Time
 	authority    authorityChecker
-	carrier      *carrier.Carrier
+	carrier      *remotelog.Carrier
 	diskless     *diskless.Service
 	replica      replicaSettings
 	proposals    proposalSender

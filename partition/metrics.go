@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // Summary counts this node's replicas at one moment, under the names of Kafka's ReplicaManager metrics.
@@ -127,8 +127,8 @@ type TopicTraffic struct {
 
 // StoreTraffic holds a topic's tiered storage metrics.
 type StoreTraffic struct {
-	*carrier.Traffic
-	carrier.Stock // totals of the partitions that this node leads
+	*remotelog.Traffic
+	remotelog.Stock // totals of the partitions that this node leads
 }
 
 // storeTraffic returns the tiered storage metrics of a topic.
@@ -155,7 +155,7 @@ type traffic struct {
 	messagesIn, bytesIn, bytesRejected, bytesOut     atomic.Uint64
 	replicationBytesIn, replicationBytesOut          atomic.Uint64
 	produces, failedProduces, fetches, failedFetches atomic.Uint64
-	store                                            carrier.Traffic
+	store                                            remotelog.Traffic
 
 	fullValidationUntil monotime.Atomic // see stopSampling
 	sharedUntil         monotime.Atomic // see NoteShareFetch

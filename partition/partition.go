@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // Partition is this node's replica of a partition. It is a leader (becomeLeader), a follower (becomeFollower), or

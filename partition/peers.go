@@ -6,12 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
-// Peers sends requests to other nodes. Each lane is a separate connection (package peer), on which responses arrive in
+// Peers sends requests to other nodes. Each lane is a separate connection (package interbroker), on which responses arrive in
 // request order.
 type Peers interface {
 	// Fetch sends a Fetch request to a node, and calls callback once with the result, from any goroutine and possibly
@@ -37,17 +37,17 @@ type Quorum interface {
 // The lanes of Peers that followers use. ListOffsets uses OffsetsLane. Each fetcher has its own lane, so Fetch uses
 // twice num.replica.fetchers lanes, starting at FetchLane.
 const (
-	OffsetsLane = peer.OffsetsLane
-	FetchLane   = peer.FetchLane
+	OffsetsLane = interbroker.OffsetsLane
+	FetchLane   = interbroker.FetchLane
 )
 
 // PeersOf returns an implementation of Peers that uses a connection pool.
-func PeersOf(p *peer.Pool) Peers { return pooled{p} }
+func PeersOf(p *interbroker.Pool) Peers { return pooled{p} }
 
-type pooled struct{ *peer.Pool }
+type pooled struct{ *interbroker.Pool }
 
 func (p pooled) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, callback func(Fetched)) {
-	p.FetchThen(ctx, node, lane, req, func(resp *kmsg.FetchResponse, frame *peer.Frame, err error) {
+	p.FetchThen(ctx, node, lane, req, func(resp *kmsg.FetchResponse, frame *interbroker.Frame, err error) {
 		if err != nil {
 			callback(Fetched{Err: err})
 			return

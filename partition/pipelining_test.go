@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // replicaSetup is the flush policy and the I/O mode of one node.

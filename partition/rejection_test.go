@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/registry/topicconfig"
+	"github.com/streambus/streambus/objstore/diskless"
 )
 
 // laggingRegistry knows no schema. Its value is its CatchUp.

@@ -15,8 +15,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 )
 
 const resumePollInterval = 25 * time.Millisecond

@@ -6,7 +6,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/objstore/tier"
 )
 
 // Span is a snapshot of a log's offsets, for backups.

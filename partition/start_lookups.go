@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 )
 
 // startLookups remembers which ends of the log clients have looked up, the latest lookup last. A consumer without a committed offset does not send

@@ -16,8 +16,8 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // storeTimeout is the time after which a held leader continues without the store, or else reports AwaitsStore.
@@ -107,7 +107,7 @@ func (t *tiering) release() {
 	n.notify()
 }
 
-// Uncommitted implements carrier.WaitingSource. A mirror discards nothing, because its source decides which history counts.
+// Uncommitted implements remotelog.WaitingSource. A mirror discards nothing, because its source decides which history counts.
 func (t *tiering) Uncommitted() kafkaproto.Offset {
 	p := t.p
 	end := p.log().Ends().Next
@@ -119,8 +119,8 @@ func (t *tiering) Uncommitted() kafkaproto.Offset {
 	return max(end-p.leader.HighWatermark(), 0)
 }
 
-// Adopt implements carrier.Source. After a crash between its two steps, the log is a prefix of the manifest, which the next leader adopts.
-func (t *tiering) Adopt(s carrier.State) (err error) {
+// Adopt implements remotelog.Source. After a crash between its two steps, the log is a prefix of the manifest, which the next leader adopts.
+func (t *tiering) Adopt(s remotelog.State) (err error) {
 	p := t.p
 	var truncation *log.Truncation
 	if s.Diverged > 0 {
@@ -135,7 +135,7 @@ func (t *tiering) Adopt(s carrier.State) (err error) {
 		return errNotLeader
 	}
 	if p.log().Ends().Next != s.Behind || t.Uncommitted() < s.Diverged {
-		return carrier.ErrMoved
+		return remotelog.ErrMoved
 	}
 	if truncation != nil {
 		defer p.restartEpoch()

@@ -18,9 +18,9 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore/diskless"
 )
 
 // referencingFile has one topic ID per line. All data directories have the same list, because logs move between them.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/partition/interbroker"
 	"github.com/streambus/streambus/partition/internal/slowdisk"
-	"github.com/streambus/streambus/peer"
 )
 
 const maxComparedBrokers = 8
@@ -68,7 +68,7 @@ func (w *diskMonitor) requestFrom(ctx context.Context, broker int32) ([]slowdisk
 	if err != nil {
 		return nil, err
 	}
-	resp, err := w.m.peers.Do(ctx, broker, peer.HealthLane, req)
+	resp, err := w.m.peers.Do(ctx, broker, interbroker.HealthLane, req)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 func TestSyncWaitCountsOnlySyncsThatAcknowledgementsNeed(t *testing.T) {

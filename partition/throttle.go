@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/internal/concurrency/ratelimit"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

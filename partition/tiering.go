@@ -5,23 +5,23 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/tier"
-	"github.com/streambus/streambus/tier/carrier"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/tier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
-// tiering is the tiered storage state of a partition that this node leads. It implements carrier.Source, the remote log
+// tiering is the tiered storage state of a partition that this node leads. It implements remotelog.Source, the remote log
 // manager's view of the log.
 type tiering struct {
 	p     *Partition
 	epoch kafkaproto.LeaderEpoch
-	lead  *carrier.Lead
+	lead  *remotelog.Lead
 	hold  storeHold
 	// segments and stopMerging are nil unless the log may have references. Manager.applyMu guards them.
-	segments    carrier.Segmenter
+	segments    remotelog.Segmenter
 	stopMerging func()
 	waits       atomic.Bool // the leader is held until lead is ready (store_wait.go)
 	overdue     atomic.Bool // storeTimeout has passed
@@ -70,7 +70,7 @@ func (p *Partition) updateTiering(hold storeHold) {
 }
 
 // updateSegments starts or stops the division of a log with references into segments, and returns t.segments.
-func (t *tiering) updateSegments(wanted bool) carrier.Segmenter {
+func (t *tiering) updateSegments(wanted bool) remotelog.Segmenter {
 	switch p := t.p; {
 	case wanted && t.segments == nil:
 		segments := p.manager.diskless.NewSegments(p.log().Ends().Next, p.segmentLimits)
@@ -95,12 +95,12 @@ func (p *Partition) untier(leads bool) {
 }
 
 // tiering returns the topic's settings for the remote log manager, or nil if the topic is not tiered.
-func (t *topicSettings) tiering() *carrier.Settings {
+func (t *topicSettings) tiering() *remotelog.Settings {
 	c := &t.config
 	if !c.Tiering.Enable {
 		return nil
 	}
-	s := &carrier.Settings{Copy: !c.Tiering.CopyDisable, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1, Generation: t.generation}
+	s := &remotelog.Settings{Copy: !c.Tiering.CopyDisable, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1, Generation: t.generation}
 	if c.CleanupDelete {
 		s.LocalRetention = c.Tiering.LocalRetention
 		if !t.mirror { // see withOrigin
@@ -111,7 +111,7 @@ func (t *topicSettings) tiering() *carrier.Settings {
 	return s
 }
 
-// Log implements carrier.Source, as do the following methods.
+// Log implements remotelog.Source, as do the following methods.
 func (t *tiering) Log() *log.Log { return t.p.log() }
 
 // Stable returns the last stable offset, or 0 if this node no longer leads in t.epoch. Under the flush policy "adaptive" it stops
@@ -127,12 +127,12 @@ func (t *tiering) Stable() kafkaproto.Offset {
 	return t.p.lastStable(v.high)
 }
 
-// MoveStart implements carrier.Source.
+// MoveStart implements remotelog.Source.
 func (t *tiering) MoveStart(to kafkaproto.Offset) error {
 	return t.mutateLog(func(l *log.Log) error { return l.FollowStart(to) })
 }
 
-// Tiered implements carrier.Source.
+// Tiered implements remotelog.Source.
 func (t *tiering) Tiered(end kafkaproto.Offset) error {
 	return t.mutateLog(func(l *log.Log) error { return log.Carry(l).SetEnd(end) })
 }
@@ -147,7 +147,7 @@ func (t *tiering) mutateLog(do func(*log.Log) error) error {
 	return do(t.p.log())
 }
 
-// Arrived implements carrier.Source.
+// Arrived implements remotelog.Source.
 func (t *tiering) Arrived() {
 	// A lead that has stopped before its comparison is ready too, but has no manifest.
 	if t.waits.Load() && t.lead.Ready() && (!t.hold.needsManifest() || t.lead.Manifest() != nil) {
@@ -156,8 +156,8 @@ func (t *tiering) Arrived() {
 	downloadWaiter{t.p}.Arrived()
 }
 
-// Traffic implements carrier.Source.
-func (t *tiering) Traffic() *carrier.Traffic { return &t.p.topic.Load().traffic.store }
+// Traffic implements remotelog.Source.
+func (t *tiering) Traffic() *remotelog.Traffic { return &t.p.topic.Load().traffic.store }
 
 // storeChecker has the remote log manager verify objects before local retention deletes their records. Only the leader
 // reads the whole objects, and it keeps its records until then.
@@ -191,11 +191,11 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		res.Err = storageError(errNoStore)
 		return
 	}
-	var location *carrier.Location
+	var location *remotelog.Location
 	if r.References != ResolveReferences && p.HasReferences() {
-		location = new(carrier.Location)
+		location = new(remotelog.Location)
 	}
-	read, aborted, err := t.lead.Read(carrier.ReadRequest{
+	read, aborted, err := t.lead.Read(remotelog.ReadRequest{
 		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted, Location: location, Download: r.download(),
 	})
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // no record exists between this offset and the local log start offset
@@ -222,14 +222,14 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 // maxOverbooked is the number of partitions that a fetch downloads for later responses.
 const maxOverbooked = 16
 
-func (r *ReadRequest) download() carrier.Download {
+func (r *ReadRequest) download() remotelog.Download {
 	switch {
 	case r.Overbooked == 0:
-		return carrier.DownloadNow
+		return remotelog.DownloadNow
 	case r.Overbooked <= maxOverbooked:
-		return carrier.DownloadAhead
+		return remotelog.DownloadAhead
 	}
-	return carrier.DownloadNothing
+	return remotelog.DownloadNothing
 }
 
 var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/tier"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 func (n *clusterNode) openCarrier(e env.Env) {
@@ -22,9 +22,9 @@ func (n *clusterNode) openCarrier(e env.Env) {
 		return
 	}
 	var err error
-	n.carrier, err = carrier.New(carrier.Options{
+	n.carrier, err = remotelog.New(remotelog.Options{
 		Env: e, Store: n.c.bucket.Store("", objstore.Options{Env: e}), ClusterID: "cluster", Dir: "data/cold", CacheBytes: 1 << 20,
-		Limits: carrier.Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: 10 * time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Hour, RetentionInterval: time.Hour,
+		Limits: remotelog.Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: 10 * time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Hour, RetentionInterval: time.Hour,
 	})
 	if err != nil {
 		n.c.t.Fatal(err)

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/registry/topicconfig"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // topicSettings holds the name and the settings that the partitions of a topic share, in the forms that other packages

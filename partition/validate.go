@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

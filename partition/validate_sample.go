@@ -16,8 +16,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -10,6 +10,8 @@
 //   - audit writes the audit log.
 //   - certs loads and reloads TLS keystores.
 //   - jwks validates OAUTHBEARER tokens against the issuer's keys.
+//   - jwt reads the claims of a token, and openid discovers the endpoints of its issuer.
+//   - mskiam is the client of Amazon MSK's SASL mechanism.
 //   - kerberos verifies GSSAPI tickets with a keytab, and obtains tickets for the CLI and links.
 //   - nodes has the handshakes with which nodes authenticate each other.
 package security

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // LoginModule is an entry of a JAAS configuration: a Java class and its options. StreamBus runs no such class, but reads from the options of

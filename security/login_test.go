@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 var noon = time.Unix(1_700_000_000, 0)

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // PlainMechanism is the name of the mechanism of Plain.

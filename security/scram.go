@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // Scram is a login by SCRAM (RFC 5802, RFC 7677), in which neither side shows the password. It takes two messages. There is no channel

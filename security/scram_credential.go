@@ -8,7 +8,7 @@ import (
 	"hash"
 	"math/big"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // ScramMechanism is a kind of SCRAM, with Kafka's numbers.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // ScramBootstrapFile is the file in the first log directory in which `kafka-storage format --add-scram` stores the initial users of a cluster.

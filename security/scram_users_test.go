@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 func TestFirstUsersAreReadAsKafkaStorageTakesThem(t *testing.T) {

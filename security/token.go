@@ -5,7 +5,7 @@ import (
 	"crypto/sha512"
 	"encoding/base64"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // TokenHMAC returns the secret of a delegation token (KIP-48). Every node with the same delegation.token.secret.key computes the same one

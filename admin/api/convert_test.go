@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // fill sets about two thirds of the fields of v.

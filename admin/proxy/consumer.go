@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/admin/internal/fetches"
-	"github.com/streambus/streambus/internal/delivery"
-	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

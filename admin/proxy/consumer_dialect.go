@@ -4,7 +4,7 @@ package proxy
 // two requests are the same. Taking a bridge's for Confluent's skips a record, whereas the opposite repeats one, and only until the next
 // automatic commit. An offset is therefore stored as it is unless something shows that the client is Confluent's.
 
-import "github.com/streambus/streambus/internal/delivery"
+import "github.com/streambus/streambus/admin/internal/delivery"
 
 // dialect is the server that a client was written for.
 type dialect uint8

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/internal/delivery"
-	registryclient "github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/admin/internal/delivery"
+	registryclient "github.com/streambus/streambus/internal/schema/client"
 )
 
 const (

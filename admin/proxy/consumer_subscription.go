@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/streambus/streambus/internal/delivery"
-	"github.com/streambus/streambus/internal/regex"
+	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/internal/text/regex"
 )
 
 type subscriptionBody struct {

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )

@@ -2,7 +2,7 @@
 // under /consumers/G/instances/I. It has no privileges of its own: package admin authenticates the caller and supplies that user's Kafka
 // client from admin/rpc.
 //
-// The proxy only translates: internal/delivery has the producer and the consumer, with all positions, ownership and commits. The one
+// The proxy only translates: admin/internal/delivery has the producer and the consumer, with all positions, ownership and commits. The one
 // decision here is when a client has confirmed records, which consumer.go describes. docs/rest-proxy.md lists the differences from
 // Confluent's proxy, Redpanda's and Strimzi's bridge.
 //

@@ -3,7 +3,7 @@ package proxy
 import (
 	"errors"
 
-	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
 // partitionBody names a partition in a request.

@@ -8,8 +8,8 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/readcursor"
+	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/recordfilter"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

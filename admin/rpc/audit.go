@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 type bundleService struct{ s *Server }

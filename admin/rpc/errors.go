@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/audit"
 )

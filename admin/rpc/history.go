@@ -16,11 +16,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// historyMetric is a metric whose history nodes record (telemetry/record.go).
+// historyMetric is a metric whose history nodes record (admin/telemetry/record.go).
 type historyMetric struct {
 	name           string
 	topics, groups bool // also recorded per topic or per group

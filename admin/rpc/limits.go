@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
 type recordService struct{ s *Server }

@@ -15,8 +15,8 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/admin/internal/fetches"
-	"github.com/streambus/streambus/internal/delivery"
 )
 
 // The values of ConsumeRequest.delivery. Each form of Consume has a file of its own: records_consume_*.go.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
 // estimatedForm serves a client that acknowledges nothing, and whose group must still advance. Flow control is the only sign of its

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
 // The clients of the forms in this file, and of estimatedForm, get nothing but records.

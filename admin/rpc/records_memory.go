@@ -3,8 +3,8 @@ package rpc
 import (
 	"context"
 
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/fetches"
-	"github.com/streambus/streambus/cli"
 )
 
 // chargedSink charges the records of a stream to its principal until they are sent. Its Reader makes it a delivery.Memory.

@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/delivery"
-	"github.com/streambus/streambus/internal/recordfilter"
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/recordfilter"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // progressInterval is how often a read stream reports its progress.

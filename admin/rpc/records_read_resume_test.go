@@ -6,8 +6,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/readcursor"
-	"github.com/streambus/streambus/cli"
 )
 
 func TestShorterLogMakesOnlyAResumedReadIncomplete(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"encoding/json"
 	"regexp"
 
-	"github.com/streambus/streambus/internal/redact"
+	"github.com/streambus/streambus/internal/text/redact"
 )
 
 const (

@@ -5,7 +5,7 @@
 // Data that has no Kafka request is fetched from other nodes with the same RPCs (nodes.go).
 //
 // Read rpc.go first for the interceptor. errors.go maps errors to Kafka's, and pages.go paginates. Each service has its own file; record
-// streams are in records_*.go, and only translate for internal/delivery.
+// streams are in records_*.go, and only translate for admin/internal/delivery.
 package rpc
 
 import (
@@ -23,10 +23,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/cli/doctor"
 	"github.com/streambus/streambus/admin/internal/budget"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/cli/doctor"
-	"github.com/streambus/streambus/internal/delivery"
+	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/security"
 )
 

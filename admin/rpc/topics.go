@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 type topicService struct{ s *Server }

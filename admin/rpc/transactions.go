@@ -5,8 +5,8 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 type transactionService struct{ s *Server }

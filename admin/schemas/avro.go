@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/avro"
 
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 func avroSchema(schema *client.AvroSchema) (*Schema, error) {

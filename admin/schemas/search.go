@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 func TestSearchDecodesWithinLimits(t *testing.T) {

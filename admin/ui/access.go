@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/cli"
 )
 
 // access starts a page about ACLs, users or quotas.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // backups shows the backup status of each node.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli/debug"
+	"github.com/streambus/streambus/admin/cli/debug"
 )
 
 // bundleForm describes the contents of a support bundle, and offers it as a download.

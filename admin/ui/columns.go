@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/recordfilter"
 )
 
 const maxColumns = 8

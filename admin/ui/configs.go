@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 const defaultSource = "DEFAULT_CONFIG"

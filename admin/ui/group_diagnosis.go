@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
 func diagnosisTone(d *v1.GroupDiagnosis) tone {

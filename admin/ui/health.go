@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // banner is a prominent verdict.

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // clusterLinks shows the state and lag of the links to other clusters.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/plans"
-	"github.com/streambus/streambus/cli"
 )
 
 // compat-tests/console_plans_test.go tries each of these routes in a browser.

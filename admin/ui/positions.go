@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 var commonAges = []string{"15m", "1h", "6h", "24h", "7d"}

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // A copy of a record shows a key or value that has a schema as JSON. If the user leaves that alone, the copy gets the stored bytes, because

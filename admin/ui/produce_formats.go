@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/client"
 )
 
 // The produce form has a format for the key and for the value, if the topic may have a schema for it. A format is one of these constants, or a

@@ -5,8 +5,8 @@ import (
 	"net/url"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // A subject need not be named after its topic, so the form for a new record also offers the schemas of the topic's newest records.

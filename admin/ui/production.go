@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/health/production"
 )
 
 func productionReadiness(v *visit) error {

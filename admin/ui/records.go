@@ -10,7 +10,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // searchStatus is the progress of a search, and the state from which the script resumes it.

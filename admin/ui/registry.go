@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/client"
 )
 
 var errNoRegistry = invalid("the built-in schema registry is not enabled: set schema.registry.listener")

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // A replay runs within its request, and so under the user's limits and credential. After each batch, it saves a checkpoint in two places:

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/admin/internal/plans"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/delivery"
 )
 
 func startReplay(remaining ranges, pinned url.Values) (*replayRun, *httptest.ResponseRecorder) {

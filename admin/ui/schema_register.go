@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/client"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/readcursor"
+	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/schemas"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/recordfilter"
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 const (

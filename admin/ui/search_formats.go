@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/internal/recordfilter"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

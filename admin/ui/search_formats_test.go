@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/schemas"
-	"github.com/streambus/streambus/internal/recordfilter"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

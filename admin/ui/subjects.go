@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/client"
 )
 
 const (

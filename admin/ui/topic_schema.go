@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/client"
 )
 
 // topicSchema shows the latest value and key schemas of a topic under TopicNameStrategy.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // topics shows a page of topics, and the forms that delete and create them.

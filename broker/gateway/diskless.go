@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/diskless"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore/diskless"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // This file lists what users of Kafka's tools, kcat and rpk type. A spelling is accepted only if it means the same here; otherwise

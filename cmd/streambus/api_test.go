@@ -26,7 +26,7 @@ import (
 
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // reads has all calls that only read. What they answer is the same by curl, by gRPC and by the command.

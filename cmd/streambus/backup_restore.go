@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/takeover/disk"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 // restoring has the flags of backup restore.

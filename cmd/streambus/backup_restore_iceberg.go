@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 // restoredTables says what a restore means for the cluster's Iceberg tables.

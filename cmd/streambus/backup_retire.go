@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 func newBackupRetire(a *app) *cobra.Command {

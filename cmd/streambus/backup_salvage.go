@@ -10,15 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 
 func newBackupSalvage(a *app) *cobra.Command {
-	var o carrier.SalvageOptions
+	var o remotelog.SalvageOptions
 	c := &cobra.Command{
 		Use:   "salvage URL TOPIC NEW",
 		Short: "Copy the tiered or diskless records that a topic has lost into a new topic",
@@ -69,16 +69,16 @@ references. They include records that the topic still has, aborted transactions,
 	})
 }
 
-// salvageSource is a carrier.Salvage or a diskless.Salvage.
+// salvageSource is a remotelog.Salvage or a diskless.Salvage.
 type salvageSource struct {
 	partitions, omitted, unsearched int
 	corrupt                         *[]string // complete after read
 	read                            func(context.Context, func(int32, kafkaproto.Record) error) (deleted int, err error)
 }
 
-func openSalvage(ctx context.Context, a *app, store *objstore.Store, o carrier.SalvageOptions, wal bool) (salvageSource, error) {
+func openSalvage(ctx context.Context, a *app, store *objstore.Store, o remotelog.SalvageOptions, wal bool) (salvageSource, error) {
 	if !wal {
-		s, err := carrier.OpenSalvage(ctx, store, o)
+		s, err := remotelog.OpenSalvage(ctx, store, o)
 		if err != nil {
 			return salvageSource{}, err
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/bench"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // benchCompare has the flags of bench compare. Most of them belong to the workloads.

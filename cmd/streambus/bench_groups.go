@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/bench"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // benchGroups has the flags of bench groups, which has three kinds of load.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/admin/bench"
 )
 
 func newBenchLogins(a *app) *cobra.Command {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/bench"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 func newBenchReady(a *app) *cobra.Command {

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/streambus/streambus/bench"
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/bench"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // benchResult prints a result of package bench as a table. JSON and YAML have its fields.

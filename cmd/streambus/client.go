@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health"
 )
 
 func newClusterHealth(a *app) *cobra.Command {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 func newClusterRefreshKeys(target func() cli.Target) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {

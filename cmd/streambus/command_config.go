@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/cli/kafkatools"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/cli/kafkatools"
 )
 
 // clientPropertyFlags lists the properties of --command-config that set a flag, unless the command line sets it. They are applied in

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/link/wire"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 // secureCluster starts a SASL_SSL cluster with the topic orders and the user alice. dir has ca.pem and ca.p12.

@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // composeFile is a file in testdata/compose. If it does not start unchanged, every service must fail with Error, and start with the

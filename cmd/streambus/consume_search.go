@@ -10,13 +10,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/admin/ui"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/recordfilter"
-	"github.com/streambus/streambus/internal/timetext"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // recordSearch has the flags with which consume selects records as the console does, and counts the records that it cannot decode.

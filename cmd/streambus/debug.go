@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/cli/debug"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/cli/debug"
 )
 
 func newDebug(a *app) *cobra.Command {

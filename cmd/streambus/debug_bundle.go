@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli/debug"
+	"github.com/streambus/streambus/admin/cli/debug"
 )
 
 func newDebugBundle(a *app) *cobra.Command {

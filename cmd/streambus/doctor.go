@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/cli/doctor"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/internal/health/production"
 )
 
 // productionTimeout exceeds the time that a broker waits for frozen nodes.

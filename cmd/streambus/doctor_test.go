@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health/production"
 )
 
 // broker starts a node on a free port that advertises what is asked for, or what it is bound to if that is empty. settings are key=value.

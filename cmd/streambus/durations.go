@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // durationValue is a duration flag that also accepts forms such as 7d.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/node"
 )
 

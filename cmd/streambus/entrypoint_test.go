@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/node"
 )
 

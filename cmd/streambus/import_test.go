@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
+	kafka "github.com/streambus/streambus/migration/kafkaimport/kafkatest"
 	"github.com/streambus/streambus/node"
-	kafka "github.com/streambus/streambus/takeover/kafkatest"
 )
 
 func writeKafkaDirectory(t *testing.T, dir string, records ...[]byte) {

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/streambus/streambus/cli/kafkatools"
+	"github.com/streambus/streambus/admin/cli/kafkatools"
 	"github.com/streambus/streambus/cmd/streambus/internal/running"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )

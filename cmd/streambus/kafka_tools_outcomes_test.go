@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/cli/kafkatools"
+	"github.com/streambus/streambus/admin/cli/kafkatools"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 

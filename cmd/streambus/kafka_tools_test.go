@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // reference is a command with the answer of Kafka's own tool.

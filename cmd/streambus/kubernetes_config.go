@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/node"
 )
 

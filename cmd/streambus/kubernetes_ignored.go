@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/text/textfile"
 	"github.com/streambus/streambus/security"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // The checks that the chart's preflight.skipChecks can name, besides config.

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/clientconfig"
-	"github.com/streambus/streambus/internal/mskiam"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/network/clientconfig"
+	"github.com/streambus/streambus/security/mskiam"
 )
 
 func newLink(a *app) *cobra.Command {

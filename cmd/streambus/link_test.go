@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/msktest"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/takeover"
+	"github.com/streambus/streambus/migration/kafkaimport"
 )
 
 func TestLinkCommandsOfMigration(t *testing.T) {
@@ -83,14 +83,14 @@ func TestLinkUsersReadsCurrentCredentials(t *testing.T) {
 	builder.LeaderEpoch = 1
 	builder.Append(kafkaproto.Record{Timestamp: kafkaproto.Timestamp(written.UnixMilli()), Value: append(kbin.AppendInt32(record, 4096), 0)})
 	batch, _ := builder.Batch()
-	write(takeover.FileName(0, ".log"), batch)
+	write(kafkaimport.FileName(0, ".log"), batch)
 	described := strings.ReplaceAll("Configs for user-principal 'alice' are SCRAM-SHA-256=salt=@,stored_key=@,server_key=@,iterations=4096\n",
 		"@", base64.StdEncoding.EncodeToString([]byte(key)))
 	text := write("users.txt", []byte(described))
 	if err := os.Chtimes(text, written, written); err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range []string{dir, write(takeover.FileName(0, "-0000000000.checkpoint"), nil), text} {
+	for _, path := range []string{dir, write(kafkaimport.FileName(0, "-0000000000.checkpoint"), nil), text} {
 		users, asOf, err := readKafkaUsers(path)
 		if err != nil || asOf != written.UnixMilli() || string(users[controller.ScramUser{Name: "alice", Mechanism: 1}].Salt) != key {
 			t.Errorf("%s: %d users as of %d, %v", path, len(users), asOf, err)

@@ -9,13 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/text/textfile"
+	"github.com/streambus/streambus/migration/kafkaimport"
+	"github.com/streambus/streambus/migration/kafkaimport/disk"
 	"github.com/streambus/streambus/security"
-	"github.com/streambus/streambus/takeover"
-	"github.com/streambus/streambus/takeover/disk"
 )
 
 func newLinkUsers(a *app) *cobra.Command {
@@ -58,7 +58,7 @@ func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramC
 		return nil, 0, err
 	}
 	dir := path
-	if _, _, isSnapshot := takeover.ParseSnapshotName(info.Name()); isSnapshot {
+	if _, _, isSnapshot := kafkaimport.ParseSnapshotName(info.Name()); isSnapshot {
 		dir = filepath.Dir(path)
 	}
 	err = checkHasSegment(dir)
@@ -77,7 +77,7 @@ func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramC
 		return nil, 0, err
 	}
 	if bytes.HasPrefix(data, make([]byte, 8)) { // the first offset of a snapshot
-		m, err := takeover.ReadMetadataSnapshot(data)
+		m, err := kafkaimport.ReadMetadataSnapshot(data)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -85,7 +85,7 @@ func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramC
 	}
 	text, err := textfile.Decode(data)
 	if err == nil {
-		users, err = takeover.ReadDescribedUsers(string(text))
+		users, err = kafkaimport.ReadDescribedUsers(string(text))
 	}
 	return users, info.ModTime().UnixMilli(), err
 }
@@ -96,7 +96,7 @@ func checkHasSegment(dir string) error {
 		return err
 	}
 	for _, entry := range entries {
-		if _, suffix, ok := takeover.ParseFileName(entry.Name()); ok && suffix == ".log" {
+		if _, suffix, ok := kafkaimport.ParseFileName(entry.Name()); ok && suffix == ".log" {
 			return nil
 		}
 	}

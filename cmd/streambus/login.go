@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/jwt"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/security/jwt"
 )
 
 const defaultLoginScope = "openid profile offline_access"

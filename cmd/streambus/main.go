@@ -18,7 +18,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/streambus/streambus/internal/wakeful"
+	"github.com/streambus/streambus/internal/system/wakeful"
 )
 
 // main begins on the process's first thread. Only that one has the signal that a parent may have asked for at its own death, and a relaunch keeps

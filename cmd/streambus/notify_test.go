@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // listenAsManager makes the socket of a service manager, and returns what it is told next.

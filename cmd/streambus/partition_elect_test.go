@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 func TestUncleanElectionOfAllListsOnlyOfflinePartitions(t *testing.T) {

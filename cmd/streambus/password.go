@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // passwordSource adds a flag for the file with a new password. The result returns the password: from that file, else from the terminal,

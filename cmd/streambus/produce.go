@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 func newProduce(a *app) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // hasCRLineEnds reports whether input is a regular text file whose only line ends are CR. It may still be one value, such as an HL7 message.

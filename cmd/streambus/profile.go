@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/mskiam"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/security/mskiam"
 )
 
 func newProfile(a *app) *cobra.Command {

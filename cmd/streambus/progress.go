@@ -1,6 +1,6 @@
 package main
 
-import "github.com/streambus/streambus/cli"
+import "github.com/streambus/streambus/admin/cli"
 
 // progress starts to report long work on standard error. The result is nil, which shows nothing, with -o json or yaml. Commands don't use it while
 // they print records to the same terminal.

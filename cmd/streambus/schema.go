@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 func newSchema(a *app) *cobra.Command {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 const defaultRegistryPort = "8081"

@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
-	"github.com/streambus/streambus/internal/textfile"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // maxSchemaFile stops the read of a wrong file. The registry applies its own, lower limit.

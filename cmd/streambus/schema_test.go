@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/embedded"
 )
 

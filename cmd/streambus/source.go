@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // sourceFlags has the flags of serve, which config print has, too. Each one sets a property of package config, but only if it is

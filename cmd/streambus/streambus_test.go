@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/telemetry/catalog"
+	"github.com/streambus/streambus/admin/telemetry/catalog"
 )
 
 func newTelemetry(a *app) *cobra.Command {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 func newTopicAlter(a *app) *cobra.Command {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log"
 )
 

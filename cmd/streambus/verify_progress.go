@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // watchedFS adds what is read from files to a progress bar.

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/diskless"
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 // recordTimeout keeps a store that accepts no writes from delaying the output.
@@ -31,7 +31,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	}
 	started := time.Now()
 	bar := a.progress("B", 0)
-	found, err := carrier.Verify(ctx, s, deep, bar.Add)
+	found, err := remotelog.Verify(ctx, s, deep, bar.Add)
 	var chunks backup.Verified
 	if err == nil {
 		chunks, err = backup.VerifyAll(ctx, s, key, deep, bar.Add)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // versionFile names the release. The packages, the image and goreleaser read the same file, and a test compares the chart and the upgrade

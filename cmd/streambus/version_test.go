@@ -104,5 +104,5 @@ func TestEveryEarlierReleaseIsChecked(t *testing.T) {
 	}
 	newest := rows[0][2]
 	expectInFile(t, "Makefile", "\nAPI_RELEASE := "+newest+"\n")
-	expectInFile(t, "tools/apicheck/"+newest+".txtar.gz")
+	expectInFile(t, "test/api/"+newest+"/embedded")
 }

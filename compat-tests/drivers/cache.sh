@@ -19,7 +19,7 @@ browser_folder() { cached browser "$drivers/browser/package.json"; }
 java_folder() { cached "java-$1" "$drivers/cache.sh" "$drivers/java/kafka-clients-$1.xml" "$drivers"/java/src/*.java "$drivers/java/src-$(java_api "$1")"/*.java; }
 
 # What the examples of gRPC run with, and the classes that are made of the .proto files for Java.
-greetings="$drivers/../../examples/greetings"
+greetings="$drivers/../../docs/examples/greetings"
 protos="$drivers/../../admin/api"
 greetings_folder() {
   case "$1" in

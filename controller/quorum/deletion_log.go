@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/streambus/streambus/controller/requester"
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/requester"
 )
 
 // The active controller logs each deletion of metadata when its batch ends. The node that received the request cannot do that: it

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/streambus/streambus/internal/requester"
+	"github.com/streambus/streambus/controller/requester"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 

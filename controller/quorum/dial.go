@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/socket"
+	"github.com/streambus/streambus/internal/network/socket"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // handshakeSteps limits a whole handshake to this many timeouts. It has up to four round trips after TCP's.

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/diskspace"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/disk/diskspace"
 	"github.com/streambus/streambus/internal/extension/handover"
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

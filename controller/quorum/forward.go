@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/handover"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/system/pause"
 )
 
 const incompleteHandover = "changing partition leaders without a complete handover"

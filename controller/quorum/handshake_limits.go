@@ -1,7 +1,7 @@
 package quorum
 
 import (
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 )
 
 // Limits on connections that have not completed their handshake. A queued connection costs only a descriptor and a goroutine. The limits

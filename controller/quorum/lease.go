@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/lease"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/controller/lease"
+	"github.com/streambus/streambus/internal/system/pause"
 )
 
 // leaseHolder passes this node's events to its broker's lease. Readers take no lock, because every replicated append is one.

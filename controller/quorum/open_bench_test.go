@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // BenchmarkFirstStart measures the time from an empty directory on a real disk to a leader that has created its

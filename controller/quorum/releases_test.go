@@ -18,8 +18,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/disk/pebbledb"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 

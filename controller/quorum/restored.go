@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // A restore from a backup forks a cluster under the same cluster ID, and rewrites the last transaction markers under

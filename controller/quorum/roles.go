@@ -23,7 +23,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // snapshots is the raft.SnapshotStore. It keeps the newest snapshot as one file, DIR/raft/snapshots/TERM-INDEX.snap,

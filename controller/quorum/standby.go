@@ -27,7 +27,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
 )
 
 const (

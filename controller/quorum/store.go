@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/disk/pebbledb"
 )
 
 // store implements raft.LogStore and raft.StableStore on one Pebble instance. docs/format/raft.md specifies the keys

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/disk/pebbledb"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 func TestStoreDoesNotMistakeReadErrorForLogEnd(t *testing.T) {

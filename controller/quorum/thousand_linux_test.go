@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // BenchmarkAThousandBrokers measures the process of the active controller, one of three that STREAMBUS_BIN runs, with

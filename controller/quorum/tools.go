@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/streambus/streambus/internal/socket"
+	"github.com/streambus/streambus/internal/network/socket"
 	"github.com/streambus/streambus/security/nodes"
 )
 

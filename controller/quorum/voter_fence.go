@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Fencing of voters after a quorum recovery. This is unrelated to the fencing of brokers (failure_detection.go).

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
 	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/groups/streams"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

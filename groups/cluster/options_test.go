@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/internal/config"
 )
 
 func TestOptionsDefaultsAndGroupOverrides(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/groups/topics"
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )

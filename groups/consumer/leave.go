@@ -2,7 +2,7 @@ package consumer
 
 import (
 	"github.com/streambus/streambus/groups/epochs"
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/streambus/streambus/groups/format"
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/internal/regex"
+	"github.com/streambus/streambus/internal/text/regex"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -3,7 +3,7 @@ package share
 import (
 	"time"
 
-	"github.com/streambus/streambus/internal/diagnosis"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
 // Observe returns the input for the group's diagnosis. It has no departures, because the other members keep reading during a rebalance.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/topics"
-	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )

@@ -139,7 +139,7 @@ var QuorumRules = []Rule[string]{
 	{[]string{"reqDescribe", "reqStatus", "reqPing", "reqChecksum"}, readOnly},
 }
 
-// LinkRules covers the operations of the call Link, by their names in link/requests.go.
+// LinkRules covers the operations of the call Link, by their names in migration/link/requests.go.
 var LinkRules = []Rule[string]{
 	{
 		[]string{"commit", "commit-shares"},

@@ -52,7 +52,7 @@ func TestEveryRequestHasARuleForLateCopies(t *testing.T) {
 	checkRules(t, KafkaRules, keys)
 	checkRules(t, CommandRules, declared(t, "controller/wire.go", `case (\w+):\n\t\treturn \d+\n`))
 	checkRules(t, QuorumRules, declared(t, "controller/quorum/frame.go", `(?m)^\t((?:req|notify)\w+) +byte =`))
-	checkRules(t, LinkRules, declared(t, "link/requests.go", `(?m)^\t(?:op\w+ += |\t)"([a-z-]+)"`))
+	checkRules(t, LinkRules, declared(t, "migration/link/requests.go", `(?m)^\t(?:op\w+ += |\t)"([a-z-]+)"`))
 	for _, c := range Calls {
 		if c.Late == "" {
 			t.Errorf("the call %s has no rule", c.Name)

@@ -46,7 +46,7 @@ var Calls = []*Call{
 }
 
 var (
-	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
+	// Link carries a LinkRequest (migration/link/wire) from the command line, the peer cluster or another broker. It is the only call that may
 	// hold record batches, so its limit is the default of socket.request.max.bytes.
 	Link = &Call{
 		Name: "link", API: kmsg.DescribeCluster, Tag: 10030, MaxRequestBytes: 100 << 20,
@@ -75,14 +75,14 @@ var (
 		ErrUnsupported: errors.New("the broker is Apache Kafka or an older release"),
 		Late:           readOnly,
 	}
-	// CoordinatorDiagnosis carries a diagnosis.Request from another broker (telemetry/lag/peers.go).
+	// CoordinatorDiagnosis carries a diagnosis.Request from another broker (admin/telemetry/lag/peers.go).
 	CoordinatorDiagnosis = &Call{
 		Name: "coordinator diagnosis", API: kmsg.DescribeCluster, Tag: 10242, MaxRequestBytes: 1 << 20,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("it runs an older release"),
 		Late:           "A late memo matters only if the coordinator moves within two minutes, and only until an observation contradicts it.",
 	}
-	// ImportBack carries one word (cli/import_back_wire.go). Its results name topics, ACLs and users.
+	// ImportBack carries one word (admin/cli/import_back_wire.go). Its results name topics, ACLs and users.
 	ImportBack = &Call{
 		Name: "import back", API: kmsg.DescribeLogDirs, Tag: 10040, ErrorTag: 10041, MaxRequestBytes: 64,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlterConfigs},
@@ -187,17 +187,17 @@ var (
 	NodeStatus = &Service{Name: "health", BeforeReady: true, Late: readOnly}
 	// BriefStatus is NodeStatus without the production checks. Releases before 0.7.0 close the connection.
 	BriefStatus = &Service{Name: "brief health", BeforeReady: true, Late: readOnly}
-	// SchemaRegistry carries reads and appends to the leader of _schemas (registry/internal/store/transport.go).
+	// SchemaRegistry carries reads and appends to the leader of _schemas (admin/registry/internal/store/transport.go).
 	SchemaRegistry = &Service{Name: "schema registry", Late: "An append needs the log end offset and leader epoch that its sender has read."}
 	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.
 	AdminAPI = &Service{Name: "node", Late: fromClient}
-	// IcebergTasks carries one task or status request (iceberg/transport.go).
+	// IcebergTasks carries one task or status request (objstore/iceberg/transport.go).
 	IcebergTasks = &Service{Name: "iceberg", Late: "Writes files that become part of a table only through the response."}
 	// NodeKeys refreshes the node's signing keys, and responds with one keyrefresh.Node as JSON. It reads no request.
 	NodeKeys = &Service{Name: "refresh keys", Late: refreshesKeys}
-	// DisklessReport responds with the oldest WAL objects that a broker needs (diskless/gc/report.go). It reads no request.
+	// DisklessReport responds with the oldest WAL objects that a broker needs (objstore/diskless/gc/report.go). It reads no request.
 	DisklessReport = &Service{Name: "diskless report", Late: readOnly}
-	// DisklessLookup reports whether a broker's store has a WAL object (diskless/shared_store.go).
+	// DisklessLookup reports whether a broker's store has a WAL object (objstore/diskless/shared_store.go).
 	DisklessLookup = &Service{Name: "diskless lookup", Late: readOnly}
 	// GatewayStreams carries a gateway's forwarded connections for diskless topics (package multiplex).
 	GatewayStreams = &Service{Name: "shared streams", Late: fromClient}

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Event is one line of the file. Empty fields are left out.

@@ -3,8 +3,8 @@ package certs
 import (
 	"crypto/tls"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Client reads the ssl.* properties of a client, which are the same as those of a listener. It returns the configuration for a connection to

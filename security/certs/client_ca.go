@@ -8,7 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 const clientCAProperty = "ssl.client.ca.certificates"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 func TestClientCAAcceptsOnlyItsCurrentUsers(t *testing.T) {

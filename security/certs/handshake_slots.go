@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"runtime"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // handshakeSlots limits the TLS handshakes that compute at the same time to half of the processors. When all clients

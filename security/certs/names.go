@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // verifyServer checks the certificate that another broker has shown. Like Java, and unlike Go, it takes the common name for the name of the

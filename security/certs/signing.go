@@ -6,7 +6,7 @@ import (
 	"io"
 	"runtime"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // signing has a place for each signature that may be made at the same time: on half of the processors. A signature is most of what a TLS

@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // Which password is wrong, or missing.

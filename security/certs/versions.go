@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // protocols are Java's names of TLS versions. Those with 0 are known, but disabled in Java as in Go.

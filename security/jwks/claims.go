@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/jwt"
 )
 
 // groups reads a list of names or a single name. A token without the claim says nothing about the groups: providers omit it for

@@ -17,9 +17,9 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/streambus/streambus/internal/backoff"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/text/textfile"
 	"github.com/streambus/streambus/security"
 )
 

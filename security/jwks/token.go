@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/jwt"
 )
 
 // Claims are what a token must say.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/streambus/streambus/internal/socket"
+	"github.com/streambus/streambus/internal/network/socket"
 )
 
 // Channel makes connections between cluster listeners secret. They are TLS 1.3 with certificates that nobody checks: each end proves instead

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // Secret is what all nodes of a cluster share. While it is being exchanged a node knows two: it accepts both.

@@ -22,7 +22,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rest"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )

@@ -24,7 +24,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/streambus/streambus/admin/api"
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/testing/invariants"
 )
 
 // row is a line of testdata/routes.txt.
@@ -67,7 +67,7 @@ func TestEveryRouteIsListed(t *testing.T) {
 	literals := strings.NewReplacer(`"+instance+"`, "{consumer}", `"+instance`, `{consumer}"`, `"+profiles.Prefix`, `/debug/pprof/{profile}"`, `/"+name`, `/console.js"`)
 	for file, kind := range map[string]string{
 		"admin.go": "admin", "probes.go": "admin", "rest/rest.go": "admin", "ui/ui.go": "admin", "ui/views.go": "console", "proxy/proxy.go": "proxy",
-		"../registry/internal/rest/routes.go": "registry", "internal/icebergrest/handler.go": "admin",
+		"registry/internal/rest/routes.go": "registry", "internal/icebergrest/handler.go": "admin",
 	} {
 		for _, m := range regexp.MustCompile(`"([A-Z]+ [/{]\S*)"`).FindAllStringSubmatch(literals.Replace(readFile(t, "../../"+file)), -1) {
 			served[kind+" "+m[1]] = true

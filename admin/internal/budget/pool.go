@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/peak"
+	"github.com/streambus/streambus/internal/concurrency/peak"
 	"github.com/streambus/streambus/security"
 )
 

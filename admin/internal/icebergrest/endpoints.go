@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/icebergconfig"
+	"github.com/streambus/streambus/internal/config/icebergconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 )

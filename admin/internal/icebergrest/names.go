@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/icebergconfig"
+	"github.com/streambus/streambus/internal/config/icebergconfig"
 )
 
 // levelSeparator separates the levels of a namespace in a request. Within this package, dots do.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/timetext"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // Cursor is what remains of a stream. Its text is URL-safe base64 of the following, with varints:

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/redact"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/text/redact"
 	"github.com/streambus/streambus/security/audit"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/extension/clientlist"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

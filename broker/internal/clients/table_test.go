@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/extension/clientlist"
-	"github.com/streambus/streambus/internal/invariants"
-	"github.com/streambus/streambus/internal/monotime"
+	"github.com/streambus/streambus/internal/system/monotime"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -20,8 +20,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/internal/concurrency/ratelimit"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // Conn describes a connection. It must be the same for Limiter.Admit and Limiter.Release.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // newLimiter returns a Limiter with the listeners CLIENT and BROKERS, of which the latter is the inter-broker listener.

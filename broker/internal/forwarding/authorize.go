@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/bufferpool"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -1,5 +1,5 @@
 // Package forwarding passes a client's requests from a standby to the cluster that accepts the writes. That cluster sees only the link's
-// user, so every check of the client is made here. link/README.md has the invariants.
+// user, so every check of the client is made here. migration/link/README.md has the invariants.
 //
 // A request is authorized (authorize.go), sent through package gateway, and its response is filtered (filter.go). A forwarding standby
 // does that for most requests, on connections that belong to the client (conn.go). A paired standby does it for a few after a

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 const (

@@ -68,7 +68,7 @@ func Classify(software, version string, req kmsg.Request) Client {
 	return workarounds[software]
 }
 
-// IsNode reports whether a connection has named itself as that of another node (package peer). It does so before it authenticates, and
+// IsNode reports whether a connection has named itself as that of another node (package interbroker). It does so before it authenticates, and
 // also without a cluster secret. This grants nothing: its requests are authorized as usual, and mirrors reject its writes.
 func IsNode(software, version string) bool { return software == "streambus" && version == "peer" }
 

@@ -115,7 +115,7 @@ const (
 )
 
 // FailLookup records a FindCoordinator request in a paired cluster, and reports whether to fail it once. Without that error librdkafka stays
-// with the other cluster if both coordinators have the same id, which a switch avoids where it can (link/coordinators.go).
+// with the other cluster if both coordinators have the same id, which a switch avoids where it can (migration/link/coordinators.go).
 func (c *Conn) FailLookup(now time.Time, client Client, group string) bool {
 	switch since := now.Sub(c.lookupAt); {
 	case !client.keepsCoordinator:

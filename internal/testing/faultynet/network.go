@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Flow is one direction of a connection. An address that belongs to no node has the ID 0.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // host is the env.Net of one run of a node.

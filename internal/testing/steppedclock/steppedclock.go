@@ -10,7 +10,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Clock is an env.Clock. The zero value shows the correct time.

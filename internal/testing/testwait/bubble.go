@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/testing/invariants"
 )
 
 // Bubble runs test in a new synctest bubble. Under the race detector, the process has one processor meanwhile: all timers of a bubble

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log/internal/format"
 )
 

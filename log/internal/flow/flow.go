@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 )
 
 // minQueued is how many bytes may be admitted and not yet written when the disk is nearly full.

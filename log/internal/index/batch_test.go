@@ -5,9 +5,9 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/invariants"
-	"github.com/streambus/streambus/internal/pebbledb"
+	"github.com/streambus/streambus/internal/disk/pebbledb"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/indexkey"

@@ -3,7 +3,7 @@ package iosched
 import (
 	"os"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Runner is a Task or a Worker.

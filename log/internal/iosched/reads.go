@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
 )
 
 const (

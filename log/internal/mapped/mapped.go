@@ -6,7 +6,7 @@ package mapped
 import (
 	"sync"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // maxIdleSweeps is how many calls of Sweep an unused mapping survives.

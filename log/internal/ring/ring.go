@@ -35,7 +35,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 const (

@@ -11,13 +11,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/balance"
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/controller/balance"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 // The values of balancer.mode, other than off.
@@ -53,7 +53,7 @@ type Options struct {
 	Config *config.Config
 	Logger *slog.Logger
 	Quorum Quorum
-	Peers  *peer.Pool // nil on a node that is not a broker
+	Peers  *interbroker.Pool // nil on a node that is not a broker
 	// Active reports whether this node is the active controller.
 	Active func() bool
 	// Retrying reports a failed operation that will be retried.

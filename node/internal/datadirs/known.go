@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/internal/brokerepoch"
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/controller/brokerepoch"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/takeover"
+	"github.com/streambus/streambus/migration/kafkaimport"
 )
 
 // listedIn returns the IDs of the log directories that d lists.
@@ -64,7 +64,7 @@ func (s *Set) AddRegistered(ids [][16]byte) {
 		return
 	}
 	for _, id := range ids {
-		if id != takeover.KafkaDirectory {
+		if id != kafkaimport.KafkaDirectory {
 			s.known = append(s.known, kafkaproto.TopicID(id).String())
 		}
 	}

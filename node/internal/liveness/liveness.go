@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/coalesce"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/internal/concurrency/coalesce"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
-// Peers sends requests to other brokers, as peer.Pool does.
+// Peers sends requests to other brokers, as interbroker.Pool does.
 type Peers interface {
 	Connected() []int32
 	Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error)
@@ -131,14 +131,14 @@ func (m *Monitor) ping(id int32) {
 func (m *Monitor) requestVersions(id int32, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
-	_, err := m.o.Peers.Do(ctx, id, peer.SignLane, kmsg.NewPtrApiVersionsRequest())
+	_, err := m.o.Peers.Do(ctx, id, interbroker.SignLane, kmsg.NewPtrApiVersionsRequest())
 	return err
 }
 
 // ConnectionFailed reports that a connection to a broker broke or was refused.
 func (m *Monitor) ConnectionFailed(id int32, err error) {
 	b, ok := m.o.Image().Broker(id)
-	if !ok || !b.Active() || errors.Is(err, peer.ErrClosed) || m.ctx.Err() != nil {
+	if !ok || !b.Active() || errors.Is(err, interbroker.ErrClosed) || m.ctx.Err() != nil {
 		return
 	}
 	m.mu.Lock()
@@ -171,8 +171,8 @@ func (m *Monitor) isDead(id int32) bool {
 	clock := m.o.Clock
 	for end := clock.Now().Add(probeTimeout); clock.Now().Before(end); {
 		err := m.requestVersions(id, pingTimeout)
-		if err == nil || errors.Is(err, peer.ErrRefused) || !env.Sleep(m.ctx, clock, probePause) {
-			return errors.Is(err, peer.ErrRefused)
+		if err == nil || errors.Is(err, interbroker.ErrRefused) || !env.Sleep(m.ctx, clock, probePause) {
+			return errors.Is(err, interbroker.ErrRefused)
 		}
 	}
 	return false

@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/node/internal/quorumtest"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 const (
@@ -42,9 +42,9 @@ func TestAwaitFencing(t *testing.T) {
 	}{
 		"alive":                  {nil, time.Hour, 0},
 		"slow":                   {context.DeadlineExceeded, time.Hour, 0},
-		"dead":                   {peer.ErrRefused, time.Second - 1, time.Second - 1},
+		"dead":                   {interbroker.ErrRefused, time.Second - 1, time.Second - 1},
 		"neither dead nor alive": {io.EOF, time.Hour, probeTimeout},
-		"dead and never fenced":  {peer.ErrRefused, time.Hour, fenceTimeout},
+		"dead and never fenced":  {interbroker.ErrRefused, time.Hour, fenceTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testwait.Bubble(t, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestAwaitFencing(t *testing.T) {
 }
 
 func TestFencedBrokerIsListedForASessionUnlessItsHostIsUnreachable(t *testing.T) {
-	for peerErr, listed := range map[error]bool{peer.ErrRefused: true, context.DeadlineExceeded: false} {
+	for peerErr, listed := range map[error]bool{interbroker.ErrRefused: true, context.DeadlineExceeded: false} {
 		testwait.Bubble(t, func(t *testing.T) {
 			m, q := newMonitor(t, peerErr)
 			m.BrokerChanged(q.Fence(otherBroker))

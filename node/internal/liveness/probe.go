@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 const (
@@ -35,7 +35,7 @@ func (m *Monitor) Stopped(id int32) bool {
 		last.running = true
 		m.probes[id] = last
 		go func() { // ends with m.ctx
-			notListening := errors.Is(m.requestVersions(id, reachTimeout), peer.ErrRefused)
+			notListening := errors.Is(m.requestVersions(id, reachTimeout), interbroker.ErrRefused)
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.probes[id] = probeResult{notListening: notListening, finished: m.o.Clock.Now()}

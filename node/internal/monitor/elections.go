@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 var waitReasons = map[controller.OfflineReason]health.WaitReason{

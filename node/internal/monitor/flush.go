@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // ownFlushPolicy returns the policy that a topic's configs select (partition/flush.go), or "" for the broker's.

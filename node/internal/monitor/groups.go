@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/diagnosis"
-	"github.com/streambus/streambus/telemetry/lag"
+	"github.com/streambus/streambus/admin/telemetry/lag"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
 // addGroups adds the groups whose diagnosis is worth a finding.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

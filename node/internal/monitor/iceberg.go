@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // icebergTables omits the tables without any problem and shortens the errors, which keeps the status of a node with many topics small.

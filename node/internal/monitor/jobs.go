@@ -5,9 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/pause"
 )
 
 // jobWatch samples the node's background jobs.

@@ -17,18 +17,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/coalesce"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/concurrency/coalesce"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/production"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 const (
@@ -50,7 +50,7 @@ type Options struct {
 	Quorum *quorum.Quorum
 	Store  *objstore.Store // may be nil
 	// The remaining fields are nil on a dedicated controller.
-	Peers      *peer.Pool
+	Peers      *interbroker.Pool
 	Partitions *partition.Manager
 	Liveness   *liveness.Monitor
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // InCluster returns an error unless the node serves clients. A broker does not need a controller for that.

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/production"
 )
 
 // productionInput is the input of the production checklist.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/production"
 )
 
 // readyInput has voters 0 to 2 in racks a, b and c, and broker 3 in rack a.

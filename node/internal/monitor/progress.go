@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/production"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/production"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 const maxStatusBytes = 32 << 20
@@ -129,7 +129,7 @@ func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection err
 	if m.o.Peers == nil || !m.o.Quorum.Image().Active(id) {
 		return withoutStatus(health.NodeUnknown, rejection.Error())
 	}
-	err := extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true}, &s)
+	err := extension.Health.Do(ctx, m.o.Peers.Requestor(id, interbroker.HealthLane), health.Request{Local: true}, &s)
 	switch {
 	case errors.Is(err, extension.Health.ErrUnsupported):
 		return withoutStatus(health.NodeUnknown, olderRelease)
@@ -149,7 +149,7 @@ func (m *Monitor) addBrokerTrailer(ctx context.Context, id int32, s health.NodeS
 	defer cancel()
 	requested := m.o.Clock.Now()
 	var reading trailer
-	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true, Clock: true, Brief: brief}, &reading) != nil {
+	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, interbroker.HealthLane), health.Request{Local: true, Clock: true, Brief: brief}, &reading) != nil {
 		return response{status: s}
 	}
 	return m.withTrailer(s, reading, requested)

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/production"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/production"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 func TestReadStatus(t *testing.T) {

@@ -3,7 +3,7 @@ package monitor
 import (
 	"slices"
 
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // addSlowDisks reports the slow directories. It must run after addDisk, and never waits for a disk.

@@ -1,7 +1,7 @@
 package monitor
 
 import (
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/partition"
 )
 

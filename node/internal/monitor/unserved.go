@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 // addLeaderFaults checks this node's replicas of the partitions that it leads according to the metadata, or that have no

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/backoff"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/backoff"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 const (

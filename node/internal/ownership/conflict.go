@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 const (

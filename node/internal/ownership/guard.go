@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/coalesce"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/concurrency/coalesce"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/timeline"
+	"github.com/streambus/streambus/objstore/timeline"
 )
 
 const (

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/extension/consistency"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

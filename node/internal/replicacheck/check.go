@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/concurrency/ratelimit"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/consistency"
-	"github.com/streambus/streambus/internal/jobs"
-	"github.com/streambus/streambus/internal/ratelimit"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/replicacheck/compare"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 )
 
 const (
@@ -191,7 +191,7 @@ func (c *check) send(broker int32, req replicaRequest, buffer []byte) (resp repl
 		resp, err = c.s.serveReplica(c.ctx, req, buffer)
 	default:
 		var body extension.Binary
-		if err = extension.VerifyReplica.Do(c.ctx, c.s.o.Broker(broker, peer.VerifyLane), req, &body); err == nil {
+		if err = extension.VerifyReplica.Do(c.ctx, c.s.o.Broker(broker, interbroker.VerifyLane), req, &body); err == nil {
 			err = resp.decode(body)
 		}
 	}

@@ -13,12 +13,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/fifolock"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )

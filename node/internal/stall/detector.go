@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 )
 
 // The sampling interval is a tenth of the limit, within these bounds.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/partition"
 )
 

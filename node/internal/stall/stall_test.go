@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/streambus/streambus/internal/pause"
+	"github.com/streambus/streambus/internal/system/pause"
 )
 
 // stalledStepTimeout is how long a step of a shutdown may run while a disk is stalled.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/objstore"
 )

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/invariants"
-	"github.com/streambus/streambus/internal/jobs"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/objstore"
 )
 

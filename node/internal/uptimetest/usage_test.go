@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // usage has a figure for each resource that must level off.
@@ -92,7 +92,7 @@ const heapSampleBytes = 8192
 
 // foreignHeap are the functions whose allocations do not count. The first three hold the disks and the stores of the test. Pebble's memtables
 // and caches, and the quorum's caches of recent entries, have fixed limits that take longer to reach than the test runs.
-var foreignHeap = []string{"/pebble/v2", "/objstore.(*Mem)", "/internal/env.(*mem", "/hashicorp/raft.(*LogCache)", "/quorum.(*recentBatches)", "/quorum.frame.bytes"}
+var foreignHeap = []string{"/pebble/v2", "/objstore.(*Mem)", "/internal/system/env.(*mem", "/hashicorp/raft.(*LogCache)", "/quorum.(*recentBatches)", "/quorum.frame.bytes"}
 
 // liveHeap estimates the live bytes by the function of the product that has allocated them.
 func liveHeap() usage {

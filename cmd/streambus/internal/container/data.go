@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/metadatadir"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/disk/metadatadir"
 )
 
 // location is a place where one of the images keeps its data.

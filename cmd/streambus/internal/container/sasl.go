@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/security"
 )
 

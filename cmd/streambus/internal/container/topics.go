@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

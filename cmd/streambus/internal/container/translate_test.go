@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 type properties = map[string]string

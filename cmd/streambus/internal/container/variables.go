@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 const bitnamiPrefix = "KAFKA_CFG_"

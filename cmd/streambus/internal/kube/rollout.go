@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // CheckRollout fails if Kubernetes would stop a node that the cluster cannot spare. restartCheck is called only for nodes that would be stopped.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // statefulSet returns a StatefulSet whose template has the checksum "new". The replacements are pairs of texts of its JSON.

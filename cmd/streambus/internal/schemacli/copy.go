@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // CopySummary counts what Copy changed, or would change.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 type versionKey struct {

@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // Old records may carry the id of a permanently deleted schema, so the destination must not assign it again. The REST API cannot set

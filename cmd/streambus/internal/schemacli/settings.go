@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // Fields is a config, a mode or the topic's ownership, with the names of the REST API.

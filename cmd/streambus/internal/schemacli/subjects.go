@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // listAll reads every page of a list, because a registry may cut one short. It stops at a page with nothing new, which also covers

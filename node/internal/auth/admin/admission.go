@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 )
 
 // Clients of the schema registry and the REST proxy were written for Confluent's servers, which ignore credentials unless they require

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	adminhttp "github.com/streambus/streambus/admin"
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security"
 )

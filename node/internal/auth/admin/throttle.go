@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/streambus/streambus/internal/fifolock"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/jwt"
 )
 
 const invalidToken = "invalid bearer token"

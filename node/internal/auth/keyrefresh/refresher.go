@@ -21,7 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/keyrefresh"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/partition/interbroker"
 	"github.com/streambus/streambus/security/jwks"
 )
 
@@ -37,7 +37,7 @@ const (
 type Refresher struct {
 	NodeID int32
 	Quorum *quorum.Quorum
-	Peers  *peer.Pool // nil on a dedicated controller
+	Peers  *interbroker.Pool // nil on a dedicated controller
 	// Issuers returns those of all listeners, or false while the node starts.
 	Issuers func() ([]*jwks.Issuer, bool)
 }
@@ -153,7 +153,7 @@ func (r *Refresher) request(ctx context.Context, id int32) (node keyrefresh.Node
 // listeners may reject the connection.
 func (r *Refresher) requestFromBroker(ctx context.Context, id int32) (keyrefresh.Node, error) {
 	var result keyrefresh.Result
-	if err := extension.RefreshKeys.Do(ctx, r.Peers.Requestor(id, peer.VerifyLane), keyrefresh.Request{Local: true}, &result); err != nil {
+	if err := extension.RefreshKeys.Do(ctx, r.Peers.Requestor(id, interbroker.VerifyLane), keyrefresh.Request{Local: true}, &result); err != nil {
 		return keyrefresh.Node{}, err
 	}
 	if len(result.Nodes) != 1 || result.Nodes[0].ID != id {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/internal/system/resources"
 )
 
 // Limits on concurrent queries. Each pool is in addition to the others.

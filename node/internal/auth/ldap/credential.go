@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/security"
 )
 

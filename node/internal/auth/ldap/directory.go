@@ -22,8 +22,8 @@ import (
 
 	goldap "github.com/go-ldap/ldap/v3"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/security"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	goldap "github.com/go-ldap/ldap/v3"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 // Steps at which a connection to a server can fail.

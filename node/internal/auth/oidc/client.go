@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/openid"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/openid"
 )
 
 // CallbackPath is where the console receives the provider's redirect.

@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/fifolock"
-	"github.com/streambus/streambus/internal/openid"
+	"github.com/streambus/streambus/internal/concurrency/fifolock"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/openid"
 )
 
 const (

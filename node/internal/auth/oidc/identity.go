@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/streambus/streambus/internal/jwt"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/jwks"
+	"github.com/streambus/streambus/security/jwt"
 )
 
 // identity is the user of a response of the token endpoint.

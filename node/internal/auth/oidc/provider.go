@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/jwt"
-	"github.com/streambus/streambus/internal/openid"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/jwks"
+	"github.com/streambus/streambus/security/jwt"
+	"github.com/streambus/streambus/security/openid"
 )
 
 // requestTimeout is less than the time that one node waits for another's session, which may need a refresh.

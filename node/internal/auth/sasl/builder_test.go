@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 func newTestBuilder(t *testing.T, settings ...string) *Builder {

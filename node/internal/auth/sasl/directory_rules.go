@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/security"
 )
 

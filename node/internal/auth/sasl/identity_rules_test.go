@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/system/env"
 )
 
 func TestListenersMustAgreeOnPrincipals(t *testing.T) {

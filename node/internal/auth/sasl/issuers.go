@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/jwt"
-	"github.com/streambus/streambus/internal/openid"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/node/internal/auth/oidc"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/jwks"
+	"github.com/streambus/streambus/security/jwt"
+	"github.com/streambus/streambus/security/openid"
 )
 
 const (

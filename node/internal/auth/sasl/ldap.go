@@ -4,8 +4,8 @@ import (
 	"crypto/x509"
 	"strings"
 
-	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/textfile"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/text/textfile"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/jwks"
