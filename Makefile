@@ -114,7 +114,7 @@ vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vul
 	$(GOVULNCHECK) ./...
 	$(GOVULNCHECK) -C deploy/operator ./...
 
-API_RELEASE := 5a60110d
+API_RELEASE := 113e97db
 
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
