@@ -52,7 +52,7 @@ func TestConsoleScreenshots(t *testing.T) {
 
 	pages := strings.Fields(strings.NewReplacer("ORDERS", orders, "CLICKS", clicks, "GROUP", group).Replace(`
 /topics:new /topics/ORDERS?filter=PAID /topics/ORDERS/schema /topics/payments/records/0/0 /topics/CLICKS/partitions
-/topics/CLICKS/producers /topics/CLICKS/groups /topics/CLICKS/configs /topics/payments/replay?into=CLICKS /topics/missing /groups /group?name=GROUP
+/topics/CLICKS/clients /topics/CLICKS/groups /topics/CLICKS/configs /topics/payments/replay?into=CLICKS /topics/missing /groups /group?name=GROUP
 /schemas /schema?subject=ORDERS-value&compare=1 /schemas:new?subject=ORDERS-value /brokers /brokers/3 /configs /tiered-storage /backups /links
 /access /access/users /access/quotas /transactions /transactions/hanging /audit /diagnostics /diagnostics/metrics /diagnostics/listeners
 /diagnostics/log /diagnostics/bundle /login /topics?internal=true /`))

@@ -147,7 +147,7 @@ func TestConsoleAccessibility(t *testing.T) {
 	script := axe(t)
 	b, browser := startConsole(t)
 	for _, path := range []string{
-		"/topics", "/topics:new", "/topics/orders", "/topics/orders/records/0/0", "/topics/empty", "/topics/orders/partitions", "/topics/orders/producers",
+		"/topics", "/topics:new", "/topics/orders", "/topics/orders/records/0/0", "/topics/empty", "/topics/orders/partitions", "/topics/orders/clients",
 		"/topics/orders/groups", "/topics/orders/configs", "/topics/orders/replay?into=payments", "/groups", "/group?name=" + url.QueryEscape(fmt.Sprintf(markup, 1)),
 		"/schemas", "/brokers", "/brokers/1", "/configs", "/tiered-storage", "/backups", "/links", "/access", "/access/users", "/access/quotas",
 		"/transactions", "/transactions/hanging", "/audit", "/diagnostics", "/diagnostics/metrics", "/diagnostics/listeners", "/diagnostics/log",

@@ -20,9 +20,6 @@ const (
 
 const maxReadmeWords = 800
 
-// renamedPage only points to its successor. Error messages of release 0.4.0 name it.
-const renamedPage = "company-logins.md"
-
 // codeGuides are the pages that lead through the code. They name files by their paths from the repository's root.
 var codeGuides = []string{
 	"ARCHITECTURE.md", "HACKING.md", "../admin/README.md", "../broker/README.md", "../controller/README.md", "../internal/extension/README.md",
@@ -75,7 +72,7 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 func TestIndexListsEveryPage(t *testing.T) {
 	index := read(t, "README.md")
 	for _, page := range glob(t, "*.md") {
-		if page != "README.md" && page != renamedPage && !strings.Contains(index, "]("+page+") | ") {
+		if page != "README.md" && !strings.Contains(index, "]("+page+") | ") {
 			t.Errorf("docs/README.md has no table row for %s", page)
 		}
 	}

@@ -208,7 +208,7 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 			t.Errorf("without DESCRIBE on the cluster: %v", err)
 		}
 
-		for _, page := range []string{"/clients", "/topics/orders/clients", "/topics/orders/producers", "/client?id=%3Cb%3E%1B%5B2J"} {
+		for _, page := range []string{"/clients", "/topics/orders/clients", "/client?id=%3Cb%3E%1B%5B2J"} {
 			web.user = "viewer"
 			text := web.must("GET "+page, "")
 			if !strings.Contains(text, "&lt;b&gt;") || !strings.Contains(text, "no WRITE permission") || strings.Contains(text, hostile) || strings.Contains(text, "classified") {

@@ -164,16 +164,16 @@ func TestConsoleShowsAndAbortsTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 		u.expect("GET /transactions", "", 200, `<a href="/transactions/abort?id=billing-1">`)
-		offset := regexp.MustCompile(`<a href="/topics/orders\?from=(\d+)&amp;partition=(\d)">(\d+)</a>`).FindStringSubmatch(u.must("GET /topics/orders/producers", ""))
+		offset := regexp.MustCompile(`<a href="/topics/orders\?from=(\d+)&amp;partition=(\d)">(\d+)</a>`).FindStringSubmatch(u.must("GET /topics/orders/clients", ""))
 		if offset == nil || offset[1] != "1" {
 			t.Fatalf("no open transaction: %v", offset)
 		}
-		u.expect("GET /topics/orders/producers?partition="+offset[2], "", 200, ">"+offset[1]+"</a>")
+		u.expect("GET /topics/orders/clients?partition="+offset[2], "", 200, ">"+offset[1]+"</a>")
 		u.expect("GET /topics/orders?from="+offset[1]+"&partition="+offset[2], "", 200, "open")
-		u.expect("GET /topics/orders/producers?partition=x", "", 400, "is not a valid partition number")
-		u.expect("GET /topics/orders/producers?partition=7", "", 400, "topic orders has no partition 7")
+		u.expect("GET /topics/orders/clients?partition=x", "", 400, "is not a valid partition number")
+		u.expect("GET /topics/orders/clients?partition=7", "", 400, "topic orders has no partition 7")
 		u.must("POST /v1/topics", `{"topic":"quiet"}`)
-		u.expect("GET /topics/quiet/producers", "", 200, "No producer IDs")
+		u.expect("GET /topics/quiet/clients", "", 200, "No producer IDs")
 		u.expect("GET /transactions/abort?id=billing-1", "", 200, "State: Ongoing")
 		u.expect("GET /v1/transactions/billing-1", "", 200, `"state":"Ongoing"`)
 		status, response := u.confirm("/transactions/abort", "id", "billing-1")

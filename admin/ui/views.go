@@ -30,7 +30,6 @@ var views = map[string]view{
 	"GET /topics/{topic}/partitions":                   partitions,
 	"POST /topics/{topic}/partitions":                  change(addPartitions),
 	"GET /topics/{topic}/clients":                      topicClients,
-	"GET /topics/{topic}/producers":                    topicClients, // its address in earlier releases
 	"GET /topics/{topic}/waiting":                      topicWaiting,
 	"GET /topics/{topic}/groups":                       topicGroups,
 	"GET /topics/{topic}/configs":                      topicConfigs,

@@ -18,7 +18,7 @@ import (
 var readOnlyCommands = []string{
 	"acl list", "backup list", "backup verify", "bench consume", "bench logins", "bench ready", "cluster describe", "cluster health",
 	"cluster restart-check", "config describe", "config diff", "config print", "consume", "debug bundle", "debug errors", "debug index",
-	"debug versions", "debug wal", "doctor", "feature describe", "group describe", "group list", "iceberg status", "kubernetes check-scale",
+	"debug versions", "debug wal", "doctor", "feature describe", "group describe", "group list", "iceberg status",
 	"kubernetes node-label", "link describe", "partition describe", "partition list", "partition producers", "profile list", "profile show",
 	"quota list", "schema check", "schema get", "schema list", "telemetry alerts", "telemetry dashboard", "token list", "topic describe",
 	"topic list", "txn describe", "txn find-hanging", "txn list", "user list", "verify", "version", "group waiting", "topic waiting",

@@ -70,25 +70,6 @@ func newKubernetes(a *app) *cobra.Command {
 		})
 	choices(upgrade, &skip, "skip", "checks to skip", []string{compatibilityCheck, healthCheck})
 	a.cluster(upgrade)
-
-	// The hooks of charts up to 0.4.0 run check-scale.
-	var wanted kube.Size
-	scale := add(&cobra.Command{Use: "check-scale STATEFULSET", Short: "Fail if a new cluster size would remove voters or replicas", Args: takes(1, 1),
-		Example: "  streambus kubernetes check-scale streambus --voters 3 --nodes 5"},
-		func(ctx context.Context, client *kube.Client, args []string) error {
-			deployed, err := client.StatefulSet(ctx, args[0])
-			if err != nil || deployed == nil {
-				return err
-			}
-			size, err := deployed.Size()
-			if err != nil {
-				return err
-			}
-			return checkScale(ctx, a.target(), size, wanted)
-		})
-	scale.Flags().IntVar(&wanted.Voters, "voters", 0, "new number of voters")
-	scale.Flags().IntVar(&wanted.Nodes, "nodes", 0, "new number of nodes, including the voters")
-	a.cluster(scale)
 	group(c)
 	return c
 }

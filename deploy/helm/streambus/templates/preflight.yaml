@@ -15,24 +15,19 @@ metadata:
 {{- $name := include "streambus.name" . }}
 {{- $skip := .Values.preflight.skipChecks | default list }}
 {{- include "streambus.hookCLI" . }}
-if streambus kubernetes --help | grep -q check-upgrade; then
-  {{- if not (has "config" $skip) }}
-  {{- /* One node of each role. */}}
-  {{- $ids := list 0 }}
-  {{- if include "streambus.dedicated" . }}{{ $ids = append $ids (include "streambus.firstController" .) }}
-  {{- else if .Values.brokers.replicas }}{{ $ids = append $ids .Values.replicas }}{{ end }}
-  {{- if .Values.rack.enabled }}
-  echo unknown >/etc/streambus/rack/name
-  {{- end }}
-  for id in {{ join " " $ids }}; do
-    KAFKA_NODE_ID=$id sh /etc/streambus/start.sh streambus kubernetes check-config {{ $name }} --config /etc/streambus/server.properties {{ join " " $mounts }}
-  done
-  {{- end }}
-  cli kubernetes check-upgrade {{- range without $skip "config" }} --skip {{ . }}{{ end }}
-else
-  echo "warning: the image is older than the chart, so only the number of nodes is checked"
-  cli kubernetes check-scale {{ $name }} --voters {{ .Values.replicas }} --nodes {{ include "streambus.nodeCount" . }}
-fi
+{{- if not (has "config" $skip) }}
+{{- /* One node of each role. */}}
+{{- $ids := list 0 }}
+{{- if include "streambus.dedicated" . }}{{ $ids = append $ids (include "streambus.firstController" .) }}
+{{- else if .Values.brokers.replicas }}{{ $ids = append $ids .Values.replicas }}{{ end }}
+{{- if .Values.rack.enabled }}
+echo unknown >/etc/streambus/rack/name
+{{- end }}
+for id in {{ join " " $ids }}; do
+  KAFKA_NODE_ID=$id sh /etc/streambus/start.sh streambus kubernetes check-config {{ $name }} --config /etc/streambus/server.properties {{ join " " $mounts }}
+done
+{{- end }}
+cli kubernetes check-upgrade {{- range without $skip "config" }} --skip {{ . }}{{ end }}
 {{- if not .Values.clusterSecret.secretName }}
 streambus kubernetes ensure-secret {{ include "streambus.clusterSecret" . }}
 {{- end }}
