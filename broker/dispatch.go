@@ -40,7 +40,7 @@ func (c *conn) dispatch(f *frame) bool {
 	}
 	number := c.s.counters.requests.Add(1)
 	c.s.requestRate.Observe(number, now)
-	header, body, err := kafkaproto.ParseRequestHeaderAfter(f.buf, c.clientID)
+	header, body, err := kafkaproto.ParseRequestHeader(f.buf, c.clientID)
 	entry := c.s.api(header.Key)
 	served := entry != nil && entry.minVersion <= header.Version && header.Version <= entry.maxVersion
 	// An unsupported version may use an unknown header format. That is no reason to disconnect, because the error

@@ -48,7 +48,7 @@ func TestSnapshotWithoutSecretsOmitsLinkSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	var data bytes.Buffer
-	if err := img.WriteWithoutSecrets(&data); err != nil {
+	if err := WriteBackup(&data, img, false); err != nil {
 		t.Fatal(err)
 	}
 	back, err := ReadSnapshot(&data)

@@ -300,7 +300,7 @@ func TestSurvivorsThatDoNotFlushWaitForTheLastMember(t *testing.T) {
 	s.start(2)
 	s.run(time.Minute)
 	s.wantLeader(NoLeader)
-	if awaited := (UnprovenReplicas{s.machine.Image()}).Awaited(s.state()); !slices.Equal(awaited, []int32{3}) {
+	if awaited := removeIf(s.state().candidates(), s.machine.Image().Active); !slices.Equal(awaited, []int32{3}) {
 		t.Errorf("the partition waits for %v", awaited)
 	}
 }

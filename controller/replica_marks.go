@@ -112,14 +112,6 @@ func (u UnprovenReplicas) Stale(topic kafkaproto.TopicID, p *Partition) []int32 
 	return removeIf(u.Of(topic, p), func(r int32) bool { return u.Image.standingOf(topic, p, r) != standingStale })
 }
 
-// Awaited returns the candidates of a leaderless partition whose brokers are not active.
-func (u UnprovenReplicas) Awaited(p *Partition) []int32 {
-	if p.Leader != NoLeader {
-		return nil
-	}
-	return removeIf(p.candidates(), u.Image.Active)
-}
-
 func (img *Image) storedMark(topic kafkaproto.TopicID, p *Partition, broker int32) replicaMark {
 	mark, _ := replicaMarkField.ofReplica(img, topic, p, broker) // unmarked if absent
 	return mark

@@ -25,11 +25,9 @@ func (img *Image) WriteSnapshot(w io.Writer) error {
 	return img.write(w, snapshotWriter{secrets: true})
 }
 
-// WriteWithoutSecrets writes the image without the credentials of users and links, the delegation tokens, and sensitive broker configs.
-func (img *Image) WriteWithoutSecrets(w io.Writer) error { return img.write(w, snapshotWriter{}) }
-
-// WriteBackup is WriteSnapshot or WriteWithoutSecrets for an image that will only be passed to Restored. It omits the IDs of deleted
-// topics, which every restore drops, and which can be most of a small cluster's image.
+// WriteBackup is WriteSnapshot for an image that will only be passed to Restored. It omits the IDs of deleted topics, which every restore
+// drops, and which can be most of a small cluster's image. Unless secrets is set, it also omits the credentials of users and links, the
+// delegation tokens, and sensitive broker configs.
 func WriteBackup(w io.Writer, img *Image, secrets bool) error {
 	return img.write(w, snapshotWriter{secrets: secrets, omitDeletedTopics: true})
 }

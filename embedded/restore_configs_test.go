@@ -67,7 +67,7 @@ func (f fillTarget) expectConfigs(topic string, want configs) {
 // fill writes records that have no key, and are old, large or from the future.
 func (f fillTarget) fill(topic string, original configs) *cli.Filler {
 	f.Helper()
-	filler, err := cli.CreateAndFill(f.Context(), f.target, topic, 1, original)
+	filler, err := cli.CreateAndFill(f.Context(), f.target, topic, 1, -1, original)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestRetentionWaitsUntilATopicIsRestored(t *testing.T) {
 		testwait.Until(t, "retention applies", func() bool { return start(topic) > 0 })
 	}
 	fillWithOldRecords := func(topic string) *cli.Filler {
-		filler, err := cli.CreateAndFill(t.Context(), f.target, topic, 1, configs{"retention.ms": "2"})
+		filler, err := cli.CreateAndFill(t.Context(), f.target, topic, 1, -1, configs{"retention.ms": "2"})
 		for i := 0; i < 40 && err == nil; i++ { // more than two chunks, so that the first is acknowledged
 			err = filler.Write(t.Context(), cli.CopiedRecord{Timestamp: time.UnixMilli(1000), Value: make([]byte, 1<<20)})
 		}

@@ -15,7 +15,7 @@ func TestTopicRestoreKeepsDueTimes(t *testing.T) {
 	t.Parallel()
 	ctx, now := t.Context(), time.Now()
 	target := cli.Target{Bootstrap: streambustest.Start(t, embedded.Options{}).Addrs()}
-	filler, err := cli.CreateAndFill(ctx, target, "jobs", 1, map[string]string{"message.timestamp.type": "LogAppendTime", "delivery.delay.ms": "86400000"})
+	filler, err := cli.CreateAndFill(ctx, target, "jobs", 1, -1, map[string]string{"message.timestamp.type": "LogAppendTime", "delivery.delay.ms": "86400000"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ func TestTopicRestoreKeepsTimestampsAfter2262(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	target := cli.Target{Bootstrap: streambustest.Start(t, embedded.Options{}).Addrs()}
-	filler, err := cli.CreateAndFill(ctx, target, "events", 2, map[string]string{"retention.ms": "-1"})
+	filler, err := cli.CreateAndFill(ctx, target, "events", 2, -1, map[string]string{"retention.ms": "-1"})
 	if err != nil {
 		t.Fatal(err)
 	}

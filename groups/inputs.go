@@ -38,8 +38,6 @@ type OffsetCommit struct {
 	// KnowsEpochs is set for version 9 and later, which members of consumer and streams groups must use. If it is set,
 	// a commit to a nonexistent group fails with GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
 	KnowsEpochs bool
-	// Deprecated: Use KnowsEpochs.
-	KnowsGroupIDNotFound bool
 }
 
 // CommitOffset is the offset to commit for one partition.

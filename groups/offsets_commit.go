@@ -31,7 +31,7 @@ func (m *Machine) checkCommit(in *OffsetCommit) (commitValidator, error) {
 		return nil, kafkaproto.ErrInvalidGroupID
 	case g == nil && in.Generation < 0:
 		return nil, nil
-	case g == nil && (in.KnowsEpochs || in.KnowsGroupIDNotFound):
+	case g == nil && in.KnowsEpochs:
 		return nil, kafkaproto.ErrGroupIDNotFound
 	case g == nil:
 		return nil, kafkaproto.ErrIllegalGeneration

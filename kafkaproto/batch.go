@@ -45,11 +45,10 @@ const (
 // TimestampType tells what a batch's timestamps mean.
 type TimestampType int8
 
-// The types of timestamps. NoTimestampType is that of message sets v0, which have none.
+// The types of timestamps.
 const (
-	NoTimestampType TimestampType = -1
-	CreateTime      TimestampType = 0
-	LogAppendTime   TimestampType = 1
+	CreateTime    TimestampType = 0
+	LogAppendTime TimestampType = 1
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -87,9 +86,6 @@ func (b Batch) Magic() int8 { return int8(b[16]) }
 
 // CRC is the stored checksum.
 func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[17:]) }
-
-// Attributes are the flags.
-func (b Batch) Attributes() int16 { return int16(binary.BigEndian.Uint16(b[21:])) }
 
 // Codec is how the records are compressed. It may be a number that no codec has.
 func (b Batch) Codec() Codec { return Codec(b[22] & attrCodecMask) }

@@ -2,13 +2,9 @@ package kafkaproto
 
 // Rebuild appends to dst a batch with the records of b, packed with codec. Their offset deltas count up from 0, whatever they were.
 // Producer, sequence, timestamps and the transactional bit stay; a delete horizon is removed, because the base timestamp becomes that
-// of the first record. All records are in memory meanwhile, up to 16 MiB or 16 times the size of b.
-func Rebuild(dst []byte, b Batch, codec Codec) ([]byte, error) {
-	return RebuildWithin(dst, b, codec, 0)
-}
-
-// RebuildWithin is Rebuild with a limit of at least maxBytes, up to MaxDecompressed.
-func RebuildWithin(dst []byte, b Batch, codec Codec, maxBytes int) ([]byte, error) {
+// of the first record. All records are in memory meanwhile, up to the largest of 16 MiB, 16 times the size of b, and maxBytes, but
+// never more than MaxDecompressed.
+func Rebuild(dst []byte, b Batch, codec Codec, maxBytes int) ([]byte, error) {
 	to := Builder{
 		BaseOffset: b.BaseOffset(), LeaderEpoch: b.PartitionLeaderEpoch(), Codec: codec, TimestampType: b.TimestampType(),
 		ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence(), Transactional: b.IsTransactional(),

@@ -195,7 +195,7 @@ func TestRebuiltRecordsAreCountedFromZero(t *testing.T) {
 		if err := b.Validate(open); !errors.Is(err, ErrOffsetDeltas) || Code(err) != ErrInvalidRecord.Num {
 			t.Errorf("%v: %v", codec, err)
 		}
-		anew, err := Rebuild(nil, b, codec)
+		anew, err := Rebuild(nil, b, codec, 0)
 		if err != nil || Batch(anew).Validate(open) != nil {
 			t.Fatalf("%v: made anew: %v, %v", codec, err, Batch(anew).Validate(open))
 		}
@@ -219,7 +219,7 @@ func TestLogAppendTimeOfAClientIsTakenBack(t *testing.T) {
 		t.Fatal(err, b.CheckCRC())
 	}
 	if b.TimestampType() != CreateTime || b.MaxTimestamp() != 1700000000002 || !b.HasDeleteHorizon() {
-		t.Errorf("attributes %#x, max timestamp %d", b.Attributes(), b.MaxTimestamp())
+		t.Errorf("attributes %#x, max timestamp %d", b[21:23], b.MaxTimestamp())
 	}
 }
 
@@ -315,7 +315,7 @@ func TestRecompressedBatchKeepsAllButItsCodec(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			anew, err := Rebuild(nil, b, to)
+			anew, err := Rebuild(nil, b, to, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -325,7 +325,7 @@ func TestRecompressedBatchKeepsAllButItsCodec(t *testing.T) {
 			if err := got.Validate(opts); err != nil || got.Codec() != to || !got.IsTransactional() || got.ProducerID() != 7 || got.BaseOffset() != 9 {
 				t.Errorf("%v to %v: %v", from, to, err)
 			}
-			plain, err := Rebuild(nil, got, CodecNone)
+			plain, err := Rebuild(nil, got, CodecNone, 0)
 			bb.Codec = CodecNone
 			if want, _ := bb.Batch(); err != nil || !bytes.Equal(plain, want) {
 				t.Errorf("%v to %v: the records differ, %v", from, to, err)

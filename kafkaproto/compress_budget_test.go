@@ -24,7 +24,7 @@ func TestLargeRecordsHoldTheDecompressionBudget(t *testing.T) {
 		if err := errors.Join(Records(b, expect(1)), RecordTimestamps(b, expect(0))); err != nil {
 			t.Error(err)
 		}
-		if _, err := Rebuild(nil, b, CodecNone); !errors.Is(err, errBomb) {
+		if _, err := Rebuild(nil, b, CodecNone, 0); !errors.Is(err, errBomb) {
 			t.Errorf("%v: Rebuild: %v", b.Codec(), err)
 		}
 		if len(mediumSlots)+len(largeSlot) != 0 {

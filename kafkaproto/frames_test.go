@@ -95,8 +95,8 @@ func capturedBatches(t testing.TB) []Batch {
 func (c captured) message(t testing.TB) any {
 	t.Helper()
 	if !c.response {
-		h, body, err := ParseRequestHeader(c.frame)
-		if err != nil || !h.Known() {
+		h, body, err := ParseRequestHeader(c.frame, nil)
+		if err != nil || body == nil {
 			t.Fatalf("%v: header: %v", c, err)
 		}
 		req, err := DecodeRequest(h.Key, h.Version, body)
@@ -122,8 +122,8 @@ func TestCapturedRequestsComeBackByteForByte(t *testing.T) {
 		if c.response {
 			continue
 		}
-		h, body, err := ParseRequestHeader(c.frame)
-		if err != nil || !h.Known() || h.Key != c.key || h.Version != c.version || h.ClientID == nil {
+		h, body, err := ParseRequestHeader(c.frame, nil)
+		if err != nil || body == nil || h.Key != c.key || h.Version != c.version || h.ClientID == nil {
 			t.Fatalf("%v: header %+v, %v", c, h, err)
 		}
 		if got := c.message(t).(kmsg.Request).AppendTo(nil); !bytes.Equal(got, body) {

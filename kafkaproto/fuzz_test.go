@@ -17,8 +17,8 @@ func FuzzRequest(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		h, body, err := ParseRequestHeader(frame)
-		if err != nil || !h.Known() {
+		h, body, err := ParseRequestHeader(frame, nil)
+		if err != nil || body == nil {
 			return
 		}
 		req, err := DecodeRequest(h.Key, h.Version, body)
@@ -38,7 +38,7 @@ func FuzzRequest(f *testing.F) {
 func FuzzRequestAllocations(f *testing.F) {
 	for _, c := range capturedFrames(f) {
 		if !c.response {
-			_, body, _ := ParseRequestHeader(c.frame)
+			_, body, _ := ParseRequestHeader(c.frame, nil)
 			f.Add(c.key, c.version, body)
 		}
 	}

@@ -22,26 +22,15 @@ type RequestHeader struct {
 	Version       int16
 	CorrelationID int32
 	ClientID      *string // nil if the client gave none
-
-	known bool
 }
-
-// Known tells whether this build knows the API key in this version, and so could read the rest of the header. A broker
-// may serve fewer versions than are known.
-func (h RequestHeader) Known() bool { return h.known }
 
 var errShortHeader = errors.New("request header is truncated")
 
 // ParseRequestHeader reads the header of a request frame (without its 4-byte length) and returns what follows it. For
-// an unknown key or version only the first three fields can be read: then body is nil, Known is false and err nil, so
+// an unknown key or version only the first three fields can be read: then body and err are nil, so
 // that the caller can still answer UNSUPPORTED_VERSION. body points into frame.
-func ParseRequestHeader(frame []byte) (h RequestHeader, body []byte, err error) {
-	return ParseRequestHeaderAfter(frame, nil)
-}
-
-// ParseRequestHeaderAfter is ParseRequestHeader for a connection whose last request had the client id before: the same one again
-// takes no memory.
-func ParseRequestHeaderAfter(frame []byte, before *string) (h RequestHeader, body []byte, err error) {
+// before is the client id of the connection's last request, or nil: the same one again takes no memory.
+func ParseRequestHeader(frame []byte, before *string) (h RequestHeader, body []byte, err error) {
 	if len(frame) < 8 {
 		return h, nil, errShortHeader
 	}
@@ -52,7 +41,6 @@ func ParseRequestHeaderAfter(frame []byte, before *string) (h RequestHeader, bod
 	if !ok || h.Version < 0 || h.Version > form.maxVersion {
 		return h, nil, nil
 	}
-	h.known = true
 	rest := frame[8:]
 	if h.Key == keyControlledShutdown && h.Version == 0 {
 		return h, rest, nil

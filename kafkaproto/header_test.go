@@ -44,8 +44,8 @@ func TestHeadersOfEveryRequest(t *testing.T) {
 		req := kmsg.RequestForKey(key)
 		req.SetVersion(version)
 		frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("me")).AppendRequest(nil, req, 77)[4:]
-		h, body, err := ParseRequestHeader(frame)
-		if err != nil || !h.Known() || h.Key != key || h.Version != version || h.CorrelationID != 77 {
+		h, body, err := ParseRequestHeader(frame, nil)
+		if err != nil || body == nil || h.Key != key || h.Version != version || h.CorrelationID != 77 {
 			t.Fatalf("%s v%d: %+v, %v", kmsg.NameForKey(key), version, h, err)
 		}
 		if h.ClientID == nil && !(key == 7 && version == 0) {
@@ -74,8 +74,8 @@ func header(key, version int16, rest ...byte) []byte {
 
 func TestUnknownKeysAndVersionsStillHaveACorrelation(t *testing.T) {
 	for _, frame := range [][]byte{header(18, 99, 1, 2), header(18, -1), header(1000, 0), header(-3, 0), header(0, 100)} {
-		h, body, err := ParseRequestHeader(frame)
-		if err != nil || h.Known() || body != nil || h.CorrelationID != 5 {
+		h, body, err := ParseRequestHeader(frame, nil)
+		if err != nil || body != nil || h.CorrelationID != 5 {
 			t.Errorf("%x: %+v, %v", frame, h, err)
 		}
 	}
@@ -96,11 +96,11 @@ func TestMalformedHeadersAreErrors(t *testing.T) {
 		"tag cut short":       header(3, 12, 0xff, 0xff, 1, 0, 9, 1),
 		"endless varint":      header(3, 12, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff),
 	} {
-		if _, _, err := ParseRequestHeader(frame); err == nil {
+		if _, _, err := ParseRequestHeader(frame, nil); err == nil {
 			t.Errorf("%s passes", name)
 		}
 	}
-	h, body, err := ParseRequestHeader(header(3, 12, 0xff, 0xff, 1, 0, 1, 42, 'b'))
+	h, body, err := ParseRequestHeader(header(3, 12, 0xff, 0xff, 1, 0, 1, 42, 'b'), nil)
 	if err != nil || h.ClientID != nil || string(body) != "b" {
 		t.Errorf("an unknown tag is not skipped: %q, %v", body, err)
 	}

@@ -53,14 +53,6 @@ const TagSyncRequired = 10008
 // nothing to send either, it may wait for up to 2.5 s instead of the request's maximum.
 const TagIdle = 10009
 
-// FlushedEnd returns a follower's flushed offset in a partition, or -1 if it reports none. allFlushed is whether its
-// request has TagAllFlushed.
-//
-// Deprecated: Use the Durable field of [ReadFollowerReport]'s result.
-func FlushedEnd(p *kmsg.FetchRequestTopicPartition, allFlushed bool) Offset {
-	return Offset(ReadFollowerReport(p, allFlushed).Durable)
-}
-
 // DescribeLogDirs responses, in each partition: how far the replica is written and flushed.
 const (
 	TagReplicaWritten = 10000

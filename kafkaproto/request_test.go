@@ -292,7 +292,7 @@ func TestTaggedFieldsAreTenThousandAtMost(t *testing.T) {
 	header := []byte{0, 18, 0, 3, 0, 0, 0, 1, 0xff, 0xff}
 	for count, tooMany := range map[int]bool{maxTaggedFields: false, maxTaggedFields + 1: true} {
 		frame := append(binary.AppendUvarint(bytes.Clone(header), uint64(count)), make([]byte, 2*count)...)
-		if _, _, err := ParseRequestHeader(frame); errors.Is(err, errTagCount) != tooMany {
+		if _, _, err := ParseRequestHeader(frame, nil); errors.Is(err, errTagCount) != tooMany {
 			t.Errorf("a header with %d tagged fields: %v", count, err)
 		}
 	}

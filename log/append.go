@@ -221,7 +221,7 @@ func (l *Log) enqueue(a *Append) (Appended, error) {
 		items[i].unawaited = a.Unawaited
 		items[i].writeThrough = l.policy != FlushAlways
 	}
-	if err := l.e.queue.pushAll(items, a.Inline || a.Hold); err != nil {
+	if err := l.e.queue.pushAll(items, a.Inline); err != nil {
 		return Appended{}, err
 	}
 	l.next = next

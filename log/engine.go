@@ -285,9 +285,6 @@ func (e *Engine) Failed() error {
 // Full reports whether the free disk space is below the reserve, in which case producers are rejected. See DiskState.
 func (e *Engine) Full() bool { return e.disk.full.Load() }
 
-// Free returns the free disk space in bytes, as of the last check.
-func (e *Engine) Free() uint64 { return uint64(e.disk.free.Load()) }
-
 // Recovery returns the result of the recovery that Open performed.
 func (e *Engine) Recovery() Recovery { return e.recovery }
 

@@ -85,7 +85,7 @@ func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 			for range 5 { // rewriting, unlinking and measuring the disk may each wait for another tick
 				w.advance(time.Second)
 			}
-			testwait.Idle(t, "free space", func() bool { return e.Free() > 200<<10 && !e.Full() })
+			testwait.Idle(t, "free space", func() bool { return e.disk.free.Load() > 200<<10 && !e.Full() })
 			mustEqual(t, "reclaimed", contents(t, e), want)
 			mustAppend(t, stays, spec{size: size})
 		}

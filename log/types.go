@@ -123,8 +123,6 @@ type Options struct {
 	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
 	// An eighth of that number, and at least 32 files, stay open between reads.
 	MaxReadFiles int
-	// Deprecated: PaceSyncs has no effect.
-	PaceSyncs bool
 	// CPUBusy reports whether the processors are near their limit. Background work then yields more. It is called at each
 	// MaintenanceInterval, and may be nil.
 	CPUBusy func() bool
@@ -263,8 +261,6 @@ type Append struct {
 	// released its locks. Until then it must not wait for anything that may wait for the log to be written. So a request with several
 	// partitions must not append inline: its second append may wait for a lock whose owner waits until the first one is written.
 	Inline bool
-	// Deprecated: Use Inline.
-	Hold bool
 	// Unawaited indicates that the caller does not wait for the data to be synced. Under FlushAlways it then shares the
 	// next awaited sync, or is synced after a short delay (unawaitedFlush).
 	Unawaited bool

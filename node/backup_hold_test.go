@@ -96,7 +96,7 @@ func (b *heldBackup) lastPoint() time.Time {
 func (b *heldBackup) expectRejectedRound(topic string, at time.Time) {
 	b.Helper()
 	time.Sleep(2 * heldInterval)
-	catalog, err := backup.Open(b.Context(), b.store, "", nil)
+	catalog, err := backup.Open(b.Context(), b.store, backup.Selection{}, nil)
 	b.check(err)
 	point, err := catalog.Point(b.Context(), at)
 	b.check(err)

@@ -74,7 +74,7 @@ func TestBackupOvertakenByCompaction(t *testing.T) {
 		time.Sleep(2 * time.Minute) // without backup.enable, a round right after the compaction has a gap
 		round()
 
-		catalog, err := backup.Open(ctx, store, n.quorum.Image().ClusterID(), nil)
+		catalog, err := backup.Open(ctx, store, backup.Selection{Cluster: n.quorum.Image().ClusterID()}, nil)
 		check(err)
 		point, err := catalog.Point(ctx, time.Time{})
 		check(err)
@@ -117,7 +117,7 @@ func TestBackupReplacesExpiredFullCopy(t *testing.T) {
 		o.check(store.Delete(ctx, slices.Min(chunks)))
 		run(6 * time.Minute)
 
-		catalog, err := backup.Open(ctx, store, n.quorum.Image().ClusterID(), nil)
+		catalog, err := backup.Open(ctx, store, backup.Selection{Cluster: n.quorum.Image().ClusterID()}, nil)
 		o.check(err)
 		point, err := catalog.Point(ctx, time.Time{})
 		o.check(err)

@@ -86,7 +86,7 @@ func TestDisklessMetadataRestoreKeepsLaterRecords(t *testing.T) {
 	stopNode(t, b.node)
 	b.check(os.RemoveAll(filepath.Join(dir, "raft")))
 
-	catalog, err := backup.OpenTimeline(t.Context(), b.store, backup.Selection{}, nil)
+	catalog, err := backup.Open(t.Context(), b.store, backup.Selection{}, nil)
 	b.check(err)
 	point, err := catalog.Point(t.Context(), time.Time{})
 	b.check(err)

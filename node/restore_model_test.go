@@ -237,7 +237,7 @@ func runRestoreModel(t *testing.T, seed uint64, held bool) *restoreModel {
 
 	bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{} })
 	var err error
-	m.catalog, err = backup.Open(t.Context(), m.store, "", nil)
+	m.catalog, err = backup.Open(t.Context(), m.store, backup.Selection{}, nil)
 	m.check(err)
 	for at := first; !at.After(last); at = at.Add(modelInterval) {
 		p, err := m.catalog.Point(t.Context(), at)

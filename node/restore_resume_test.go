@@ -68,7 +68,7 @@ func (r *resumeTest) open(ctx context.Context) (*backup.Catalog, backup.Point) {
 	store, err := objstore.Open("file://"+r.store, objstore.Options{Env: env.System()})
 	r.check(err)
 	r.downloaded.Store(0)
-	c, err := backup.Open(ctx, store.Separate(1, func(q objstore.Request) { r.downloaded.Add(q.Bytes) }), "", nil)
+	c, err := backup.Open(ctx, store.Separate(1, func(q objstore.Request) { r.downloaded.Add(q.Bytes) }), backup.Selection{}, nil)
 	r.check(err)
 	p, err := c.Point(ctx, r.at)
 	r.check(err)

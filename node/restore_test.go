@@ -121,7 +121,7 @@ func (b *backupTest) deleteRecords(topic string, below int64) {
 
 // read returns the first byte of each record that a restore of a topic gives.
 func (b *backupTest) read(name string, at time.Time) (got string, err error) {
-	c, err := backup.OpenTimeline(b.Context(), b.store, backup.Selection{At: at}, b.options.Key)
+	c, err := backup.Open(b.Context(), b.store, backup.Selection{At: at}, b.options.Key)
 	if err != nil {
 		return "", err
 	}
@@ -151,7 +151,7 @@ func (b *backupTest) expectBackup(topic string, at time.Time, want string) {
 
 func (b *backupTest) restore(sel backup.Selection, acceptGaps bool) (env.FS, error) {
 	b.Helper()
-	c, err := backup.OpenTimeline(b.Context(), b.store, sel, nil)
+	c, err := backup.Open(b.Context(), b.store, sel, nil)
 	b.check(err)
 	p, err := c.Point(b.Context(), sel.At)
 	b.check(err)

@@ -202,7 +202,7 @@ func checkRestoreReportsGap(t *testing.T, n *Node, name string) {
 		Env: env.System(), Store: store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image, Leads: func() bool { return true },
 		Interval: 50 * time.Millisecond, Whole: time.Hour, Keep: time.Hour, Events: backup.Events{Done: func(time.Time, int64) { stop() }},
 	}).Run(round)
-	catalog, err := backup.Open(t.Context(), store, n.quorum.Image().ClusterID(), nil)
+	catalog, err := backup.Open(t.Context(), store, backup.Selection{Cluster: n.quorum.Image().ClusterID()}, nil)
 	check(err)
 	point, err := catalog.Point(t.Context(), time.Time{})
 	check(err)

@@ -130,7 +130,7 @@ func TestAuditRepairsTheBackupOfAFormerLeader(t *testing.T) {
 }
 
 func (z *zones) newestPoint() (*backup.Catalog, backup.Point) {
-	catalog, err := backup.Open(z.t.Context(), z.nodes[1].stores.unguarded, "", nil)
+	catalog, err := backup.Open(z.t.Context(), z.nodes[1].stores.unguarded, backup.Selection{}, nil)
 	z.check(err)
 	point, err := catalog.Point(z.t.Context(), time.Time{})
 	z.check(err)

@@ -15,7 +15,7 @@ type Unread struct {
 	Since   kafkaproto.Timestamp // the timestamp of the first unread record plus the delivery delay, or -1
 }
 
-// FindUnread distinguishes markers and aborted records from others by reading the batch headers at the reader's offset. It reads
+// FindBacklog distinguishes markers and aborted records from others by reading the batch headers at the reader's offset. It reads
 // unreadWindow bytes at a time until it finds a record, but at most unreadWindows times. After exactWindows, it skips to the end of the
 // aborted transactions that it has met. That can miss records of other producers, so the skipped offsets still count as unread.
 const (
@@ -29,15 +29,9 @@ const nearRetention = 0.9
 
 var unreadBuffers = sync.Pool{New: func() any { return new([unreadWindow]byte) }}
 
-// FindUnread describes the records between the offset from and the high watermark high, which the caller has obtained
-// from ListOffset. If the log cannot be read, the result accompanies the error, and may count markers and lack a timestamp.
-func (p *Partition) FindUnread(from, high kafkaproto.Offset) (Unread, error) {
-	s, err := p.searchUnread(from, high)
-	return s.Unread, err
-}
-
-// FindBacklog is FindUnread with the input for a group's diagnosis. A consumer that is stuck at an unreadable record must still show its
-// lag, and its fetches report the error, so there is none here.
+// FindBacklog describes the records between the offset from and the high watermark high, which the caller has obtained from ListOffset,
+// and returns the input for a group's diagnosis. If the log cannot be read, the result may count markers and lack a timestamp. A consumer
+// that is stuck at an unreadable record must still show its lag, and its fetches report the error, so there is none here.
 func (p *Partition) FindBacklog(from, high kafkaproto.Offset) (Unread, diagnosis.Log) {
 	s, err := p.searchUnread(from, high)
 	if next, ok := p.afterAcceptedLoss(&ReadRequest{Offset: s.next, SkipLost: true, ReplicaID: -1}, err); ok {

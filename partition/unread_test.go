@@ -25,21 +25,21 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 			{3, testTime}, // the marker at 8 is too far away to be seen
 			{1, testTime}, {0, -1}, {0, -1},
 		} {
-			got, err := p.FindUnread(kafkaproto.Offset(from), 9)
-			if err != nil || got != want {
+			got, err := p.searchUnread(kafkaproto.Offset(from), 9)
+			if err != nil || got.Unread != want {
 				t.Errorf("from %d: %+v, %v, want %+v", from, got, err, want)
 			}
 		}
 		if _, err := p.DeleteRecords(6); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := p.FindUnread(1, 9); err != nil || got != (Unread{8, testTime}) {
+		if got, err := p.searchUnread(1, 9); err != nil || got.Unread != (Unread{8, testTime}) {
 			t.Errorf("from before the log start: %+v, %v", got, err)
 		}
 		if _, err := p.DeleteRecords(9); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := p.FindUnread(1, 9); err != nil || got != (Unread{8, -1}) {
+		if got, err := p.searchUnread(1, 9); err != nil || got.Unread != (Unread{8, -1}) {
 			t.Errorf("from before the start of an empty log: %+v, %v", got, err)
 		}
 	})

@@ -95,7 +95,7 @@ func (t *topicSettings) validateBatch(b kafkaproto.Batch, opts *kafkaproto.Valid
 
 // rebuild encodes a batch again, in new memory. The result must not exceed max.message.bytes either.
 func (t *topicSettings) rebuild(b kafkaproto.Batch, codec kafkaproto.Codec) (kafkaproto.Batch, error) {
-	rebuilt, err := kafkaproto.RebuildWithin(nil, b, codec, t.config.MaxMessageBytes)
+	rebuilt, err := kafkaproto.Rebuild(nil, b, codec, t.config.MaxMessageBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ type NodeDescription struct {
 	Address  string   `json:"address,omitempty"` // of a broker's listener for clients, else of a controller's
 	Rack     string   `json:"rack,omitempty"`
 	Roles    []string `json:"roles"` // broker, controller; empty if only partitions name the node
-	State    string   `json:"state"` // one of NodeStates
+	State    string   `json:"state"` // nodeUp, nodeFenced, nodeSilent, nodeMissing or nodeUnknown
 	Leaders  int      `json:"leaders"`
 	Replicas int      `json:"replicas"`
 	Bytes    *int64   `json:"bytes"`           // of its replicas
@@ -52,10 +52,8 @@ type NodeDescription struct {
 	Disk      string `json:"disk,omitempty"`      // the worst state of its log directories
 }
 
-// NodeStates are the states of a node. A silent node is a broker that is registered and active, but did not respond. A missing node has
+// The states of a node. A silent node is a broker that is registered and active, but did not respond. A missing node has
 // replicas, but is not registered. Old clusters do not report fenced brokers, so there a fenced broker is missing, too.
-var NodeStates = []string{nodeUp, nodeFenced, nodeSilent, nodeMissing, nodeUnknown}
-
 const (
 	nodeUp      = "up"
 	nodeFenced  = "fenced"

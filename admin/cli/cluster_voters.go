@@ -18,12 +18,10 @@ import (
 type NodeChange struct {
 	Node      int32  `json:"node"`
 	Directory string `json:"directoryId,omitempty"` // its current or former ID in the metadata quorum
-	Result    string `json:"result"`                // one of NodeResults
+	Result    string `json:"result"`                // nodeVoter, nodeObserver or nodeRemoved
 }
 
-// NodeResults are the results of changes of nodes.
-var NodeResults = []string{nodeVoter, nodeObserver, nodeRemoved}
-
+// The results of changes of nodes.
 const (
 	nodeVoter    = "voter"
 	nodeObserver = "observer"

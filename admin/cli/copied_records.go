@@ -36,17 +36,12 @@ type Filler struct {
 	slot   atomic.Int64  // of the buffered records; see splitByDueTime
 }
 
-// CreateAndFill creates a topic, and returns a Filler for it. It is an error if the topic exists. The configs that could reject, alter or
-// delete records apply only from Close on.
-func CreateAndFill(ctx context.Context, t Target, topic string, partitions int, configs map[string]string) (*Filler, error) {
-	return CreateAndFillReplicated(ctx, t, topic, partitions, -1, configs)
-}
-
 // maxCopiedBatch bounds a batch, and so a record before compression. It is just below the default of socket.request.max.bytes.
 const maxCopiedBatch = 99 << 20
 
-// CreateAndFillReplicated is CreateAndFill with a replication factor; -1 is the cluster's default.
-func CreateAndFillReplicated(ctx context.Context, t Target, topic string, partitions int, replicas int16, configs map[string]string) (*Filler, error) {
+// CreateAndFill creates a topic, and returns a Filler for it. It is an error if the topic exists. The configs that could reject, alter or
+// delete records apply only from Close on. A replication factor of -1 is the cluster's default.
+func CreateAndFill(ctx context.Context, t Target, topic string, partitions int, replicas int16, configs map[string]string) (*Filler, error) {
 	if partitions > math.MaxInt32 {
 		return nil, fmt.Errorf("%d partitions", partitions)
 	}

@@ -26,9 +26,6 @@ type (
 	LinkKerberos = wire.LinkKerberos
 )
 
-// LinkParts are the resources that a link copies besides topics.
-var LinkParts = wire.LinkParts
-
 // LinkAccess reads the files that the target names. It rejects TLSForHost, because the brokers need the certificates themselves, and
 // those cannot be extracted from a tls.Config.
 func (t Target) LinkAccess() (*LinkAccess, error) {
@@ -55,9 +52,6 @@ func (t Target) LinkAccess() (*LinkAccess, error) {
 	}
 	return a, err
 }
-
-// ErrNoLinks is the response of a broker that does not know requests about links.
-var ErrNoLinks = extension.Link.ErrUnsupported
 
 // CallLink sends a request about links, and decodes the response into result.
 func CallLink(ctx context.Context, to kmsg.Requestor, request, result any) error {

@@ -11,22 +11,6 @@ import (
 // LinkAnswer is the response to every command about links.
 type LinkAnswer wire.LinkResponse
 
-// The parts of a LinkAnswer.
-type (
-	LinkStatus       = wire.LinkStatus
-	LinkLag          = wire.LinkLag
-	LinkGroup        = wire.LinkGroup
-	LinkPartition    = wire.LinkPartition
-	LinkSwitchStatus = wire.LinkSwitchStatus
-)
-
-// States of a mirror's partition.
-const (
-	LinkCopying = wire.LinkCopying
-	LinkWaiting = wire.LinkWaiting
-	LinkStopped = wire.LinkStopped
-)
-
 // WriteTable implements Printable.
 func (a *LinkAnswer) WriteTable(w io.Writer) error {
 	if err := writeTables(w, a.Links, writeLinkStatus); err != nil {
@@ -38,7 +22,7 @@ func (a *LinkAnswer) WriteTable(w io.Writer) error {
 	return writeLinkGroups(w, a.Groups)
 }
 
-func writeLinkGroups(w io.Writer, groups []LinkGroup) error {
+func writeLinkGroups(w io.Writer, groups []wire.LinkGroup) error {
 	if _, err := fmt.Fprintln(w); err != nil {
 		return err
 	}
@@ -57,7 +41,7 @@ func writeLinkGroups(w io.Writer, groups []LinkGroup) error {
 	return t.Flush()
 }
 
-func writeLinkStatus(l *LinkStatus, w io.Writer) error {
+func writeLinkStatus(l *wire.LinkStatus, w io.Writer) error {
 	t := NewTableWriter(w, "LINK", "STATE", "MODE", "EPOCH", "PEER", "PARTITIONS", "STALLED", "RECORDS-BEHIND", "SECONDS-BEHIND")
 	t.Row(l.Name, l.State, l.Mode, l.Epoch, strings.Join(l.Settings.From, ","), l.Partitions, l.Stalled, l.RecordsBehind, l.SecondsBehind)
 	if len(l.Details) > 0 {

@@ -25,11 +25,6 @@ const (
 	uncleanElection   = "unclean"
 )
 
-// UncleanWarning describes the risk of an unclean election.
-//
-// Deprecated: the CLI no longer prints this text.
-const UncleanWarning = "where no replica in sync lives, an unclean election loses the records that the new leader lacks, for good"
-
 // ElectLeadersOptions selects the partitions, and the type of the election.
 type ElectLeadersOptions struct {
 	Partitions []PartitionSelection

@@ -24,19 +24,8 @@ const (
 
 var errGateway = errors.New("this address is a gateway listener, which shows all nodes as one: use another listener")
 
-// Placement returns the replica assignment and sizes, which are the input of a plan (Metadata, DescribeCluster, DescribeLogDirs,
+// placement returns the replica assignment and sizes, which are the input of a plan (Metadata, DescribeCluster, DescribeLogDirs,
 // ListPartitionReassignments, DescribeConfigs). A fenced broker is Down, never Dead, because no API reports how long it has been down.
-func Placement(ctx context.Context, t Target) (balance.Cluster, error) {
-	admin, client, done, err := t.adminClient(ctx)
-	if err != nil {
-		return balance.Cluster{}, err
-	}
-	defer done()
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
-	defer cancel()
-	return placement(Fresh(ctx), admin, client)
-}
-
 func placement(ctx context.Context, admin *kadm.Client, client *kgo.Client) (balance.Cluster, error) {
 	c, err := assignments(ctx, admin, client)
 	if err == nil {

@@ -185,18 +185,6 @@ func (p *production) closeIfStalled(interval time.Duration, finished <-chan stru
 	}
 }
 
-// Each returns the records of a list one after the other, for ProduceRecords.
-func Each(records []*kgo.Record) (next func() (*kgo.Record, error)) {
-	return func() (*kgo.Record, error) {
-		if len(records) == 0 {
-			return nil, io.EOF
-		}
-		r := records[0]
-		records = records[1:]
-		return r, nil
-	}
-}
-
 type topicPartition struct {
 	topic     string
 	partition int32

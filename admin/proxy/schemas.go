@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 )
 
 // schemaTypes has the formats that need a schema registry.
-var schemaTypes = map[format]client.Type{"avro": client.Avro, "protobuf": client.Protobuf, "jsonschema": client.JSON}
+var schemaTypes = map[format]formats.Type{"avro": client.Avro, "protobuf": client.Protobuf, "jsonschema": client.JSON}
 
 const (
 	codeRegistry      = 40801
@@ -44,7 +45,7 @@ type requestSchemas struct {
 }
 
 // serialize replaces the JSON in one part of all records with its encoding. It returns the schema's id, or nil if all are null.
-func (s *Server) serialize(ctx context.Context, typ client.Type, part client.Part, text string, id *integer[uint32], records []*kgo.Record) (*uint32, error) {
+func (s *Server) serialize(ctx context.Context, typ formats.Type, part client.Part, text string, id *integer[uint32], records []*kgo.Record) (*uint32, error) {
 	var encoder *client.Encoder
 	var err error
 	total := 0

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats/limit"
 )
 
 func protobufSchema(schema *client.ProtobufSchema) *Schema {
@@ -19,7 +20,7 @@ func protobufSchema(schema *client.ProtobufSchema) *Schema {
 		var c converter
 		value := c.messageValue(m)
 		if c.fields > maxFields {
-			return nil, client.ErrValueLimit
+			return nil, limit.ErrValue
 		}
 		return value, nil
 	}}

@@ -108,11 +108,6 @@ var (
 	errUnknown             = errors.New("not found in the schema registry")
 )
 
-// Find returns the schema with an id in the default context.
-func (r *Registry) Find(ctx context.Context, id uint32) (*Schema, error) {
-	return r.Lookup(ctx, client.ID{Number: id})
-}
-
 // Lookup returns a schema by id or GUID. Concurrent callers share one load, which takes at most loadTimeout.
 func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 	r.mu.Lock()

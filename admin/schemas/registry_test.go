@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/avro"
+
+	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // mock is the HTTP API of a schema registry.
@@ -94,7 +96,7 @@ func TestValuesAreReadByTheirSchemas(t *testing.T) {
 		{2, "\x03", "Protobuf the value does not match its schema"},
 		{2, "", "Protobuf the value does not match its schema"},
 	} {
-		schema, err := r.Find(t.Context(), c.id)
+		schema, err := r.Lookup(t.Context(), client.ID{Number: c.id})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,20 +148,20 @@ func TestRegistryOutagesAndInvalidResponses(t *testing.T) {
 			r.timeout = 10 * time.Millisecond
 		}
 		for range 3 {
-			if _, err := r.Find(t.Context(), 1); !errors.Is(err, c.want) {
+			if _, err := r.Lookup(t.Context(), client.ID{Number: 1}); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v, want %v", what, err, c.want)
 			}
 		}
 		if n := sent.count.Load(); n != 1 {
 			t.Errorf("%s: asked %d times", what, n)
 		}
-		if _, err := r.Find(t.Context(), 2); errors.Is(c.want, errUnavailable) && (!errors.Is(err, errUnavailable) || sent.count.Load() != 1) {
+		if _, err := r.Lookup(t.Context(), client.ID{Number: 2}); errors.Is(c.want, errUnavailable) && (!errors.Is(err, errUnavailable) || sent.count.Load() != 1) {
 			t.Errorf("%s: another schema: %v, after %d requests", what, err, sent.count.Load())
 		}
 	}
 	m := startMock(t, map[string]any{"/schemas/ids/1": map[string]any{"schema": `{"type":"thing"}`}, "/schemas/ids/2": map[string]any{"schema": "message {", "schemaType": "PROTOBUF"}})
 	for id := range uint32(2) {
-		if _, err := New(Options{URLs: []string{m.URL}}).Find(t.Context(), id+1); err == nil || !strings.Contains(err.Error(), "invalid schema") {
+		if _, err := New(Options{URLs: []string{m.URL}}).Lookup(t.Context(), client.ID{Number: id + 1}); err == nil || !strings.Contains(err.Error(), "invalid schema") {
 			t.Errorf("a schema that is none: %v", err)
 		}
 	}
@@ -179,7 +181,7 @@ func TestFailoverSendsCredentials(t *testing.T) {
 	var lookups sync.WaitGroup
 	for range 10 {
 		lookups.Go(func() {
-			if s, err := r.Find(t.Context(), 1); err != nil || s.Format != "Avro" {
+			if s, err := r.Lookup(t.Context(), client.ID{Number: 1}); err != nil || s.Format != "Avro" {
 				t.Error(s, err)
 			}
 		})
@@ -193,7 +195,7 @@ func TestNestedAvroFieldsKeepTheirOrder(t *testing.T) {
 	const nested = `{"type":"record","name":"Outer","fields":[{"name":"id","type":"int"},{"name":"items","type":["null",{"type":"array","items":
 		{"type":"record","name":"Inner","fields":[{"name":"sku","type":"int"},{"name":"id","type":"int"}]}}]},{"name":"last","type":["null","Outer","Inner"]}]}`
 	m := startMock(t, map[string]any{"/schemas/ids/1": map[string]any{"schema": nested}})
-	schema, err := New(Options{URLs: []string{m.URL}}).Find(t.Context(), 1)
+	schema, err := New(Options{URLs: []string{m.URL}}).Lookup(t.Context(), client.ID{Number: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

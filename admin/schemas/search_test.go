@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats/limit"
 )
 
 func TestSearchDecodesWithinLimits(t *testing.T) {
@@ -34,7 +35,7 @@ func TestSearchDecodesWithinLimits(t *testing.T) {
 	}
 	expect(1, "\x00\x0d\x00\x00\xc0\x7f\x12\x01\xff", `{"f":"NaN","b":"0xff","paid":false}`, nil)
 	expect(2, "\x00"+strings.Repeat("\x0a\x00", 600), "", errLargeJSON)
-	expect(2, "\x00"+strings.Repeat("\x0a\x00", 2000), "", client.ErrValueLimit)
+	expect(2, "\x00"+strings.Repeat("\x0a\x00", 2000), "", limit.ErrValue)
 	for id := range uint32(maxFailedIDs) {
 		expect(10+id, "x", "", errUnknown)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats/limit"
 )
 
 // maxValue is the maximum size of a value to decode, because each byte may expand to an object a hundred times its size.
@@ -47,7 +48,7 @@ func (s *Schema) Read(b []byte) (any, error) {
 		return nil, fmt.Errorf("values larger than %d KiB are not decoded", maxValue>>10)
 	}
 	v, err := s.read(b)
-	if errors.Is(err, client.ErrValueLimit) {
+	if errors.Is(err, limit.ErrValue) {
 		return nil, err
 	}
 	if err != nil {

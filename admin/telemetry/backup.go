@@ -53,9 +53,6 @@ func (m backupMetrics) age() time.Duration {
 	return max(env.System().Clock.Now().Sub(*since), 0)
 }
 
-// BackupAge returns the value of streambus_backup_age_seconds.
-func (m *Metrics) BackupAge() time.Duration { return m.backup.age() }
-
 // BackupEvents returns the handlers of the backup's events.
 func (m *Metrics) BackupEvents() backup.Events {
 	return backup.Events{

@@ -9,10 +9,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/telemetry/catalog"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 // described is a metric as the catalog or the registry has it.
@@ -23,7 +23,7 @@ var update = flag.Bool("update", false, "regenerate the tables of docs/metrics.m
 // TestThePageDescribesEveryMetric compares the catalog with what a node serves, and docs/metrics.md with the catalog.
 func TestThePageDescribesEveryMetric(t *testing.T) {
 	node := busy(t)
-	node.WatchLinks(func(emit func(string, cli.LinkLag, int64, int)) { emit("old", cli.LinkLag{}, 0, 0) })
+	node.WatchLinks(func(emit func(string, wire.LinkLag, int64, int)) { emit("old", wire.LinkLag{}, 0, 0) })
 	node.WatchHealth(func() *health.Report { return &health.Report{} })
 	node.WatchJobs(func() []jobs.Status { return []jobs.Status{{Job: jobs.Backup}} })
 	node.WatchLimits(func() map[string]float64 { return map[string]float64{"groups": 0.5} })

@@ -128,10 +128,6 @@ type Source struct {
 	// Ping returns nil if another broker responds. Brokers use it to choose which of them reports the cluster while there is no controller.
 	// It is nil on a node that is no broker.
 	Ping func(ctx context.Context, node int32) error
-	// Partitions, if set, counts the partitions on this node.
-	//
-	// Deprecated: Use Replicas.
-	Partitions func() int
 }
 
 // Replicas has the methods of partition.Manager that are needed here.
@@ -144,9 +140,6 @@ type Replicas interface {
 
 // Watch adds the metrics that are read at each scrape. Call it once, when the node has started.
 func (m *Metrics) Watch(s Source) {
-	if s.Image == nil {
-		s.Image = controller.NewImage // callers written for release f43de9e have none
-	}
 	gauge := func(name, help string, read func() float64) {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 	}
@@ -162,12 +155,7 @@ func (m *Metrics) Watch(s Source) {
 		}
 		return logs
 	}
-	gauge("streambus_partitions", "Partitions with a replica on this node.", func() float64 {
-		if s.Partitions != nil {
-			return float64(s.Partitions())
-		}
-		return float64(len(partitions()))
-	})
+	gauge("streambus_partitions", "Partitions with a replica on this node.", func() float64 { return float64(len(partitions())) })
 	gauge("streambus_offline_directories", "Offline data directories on this node.",
 		func() float64 { return float64(s.Offline()) })
 	gauge("streambus_active_controller", "1 on the active controller, 0 on all other nodes.", func() float64 { return bit(active()) })

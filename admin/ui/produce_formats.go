@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -182,7 +183,7 @@ func (s *writerSchema) formats(selected string) (formats []string) {
 	return formats
 }
 
-var typeNames = map[client.Type]string{client.Avro: "Avro", client.Protobuf: "Protobuf", client.JSON: "JSON Schema"}
+var typeNames = map[formats.Type]string{client.Avro: "Avro", client.Protobuf: "Protobuf", client.JSON: "JSON Schema"}
 
 // label names a format of the schema.
 func (s *writerSchema) label(format string) string {

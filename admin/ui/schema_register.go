@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -86,7 +87,7 @@ func postedSchema(posted url.Values) (s schemaVersion, err error) {
 		if name == "" || colon < 1 || err != nil {
 			return s, invalid("references: %.60q is not NAME=SUBJECT:VERSION", line)
 		}
-		s.References = append(s.References, client.Reference{Name: name, Subject: target[:colon], Version: int32(version)})
+		s.References = append(s.References, formats.Reference{Name: name, Subject: target[:colon], Version: int32(version)})
 	}
 	return s, nil
 }

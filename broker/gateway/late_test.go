@@ -72,7 +72,7 @@ func (r *remoteCoordinator) expect(key kmsg.Key) (respond func()) {
 	size, _ := kafkaproto.ReadFrameSize(r.conn, 1000)
 	frame := make([]byte, size)
 	_, _ = io.ReadFull(r.conn, frame)
-	h, _, err := kafkaproto.ParseRequestHeaderAfter(frame, nil)
+	h, _, err := kafkaproto.ParseRequestHeader(frame, nil)
 	if err != nil || h.Key != key.Int16() || (h.CorrelationID&timedBit != 0) != (key == kmsg.EndTxn) {
 		r.t.Fatalf("got %+v (%v), want %s", h, err, key.Name())
 	}

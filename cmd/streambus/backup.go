@@ -79,7 +79,7 @@ func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, e
 	if err != nil {
 		return nil, err
 	}
-	return backup.OpenTimeline(ctx, store, s.Selection, key)
+	return backup.Open(ctx, store, s.Selection, key)
 }
 
 func openBackupStore(url string) (*objstore.Store, error) {

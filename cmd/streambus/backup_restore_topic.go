@@ -91,7 +91,7 @@ func (r *restoring) writeTopic(ctx context.Context, topic *backup.Topic, result 
 		fmt.Fprintf(r.a.err, "warning: the iceberg.* configs are not restored; to give %s a table, set its iceberg.mode\n", name)
 	}
 	maps.DeleteFunc(topic.Configs, func(key, _ string) bool { return config.IsIcebergKey(key) })
-	w, err := cli.CreateAndFillReplicated(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
+	w, err := cli.CreateAndFill(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
 	switch {
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return fmt.Errorf("%w (the original had %d replicas; see --replication-factor)", err, topic.Replicas)

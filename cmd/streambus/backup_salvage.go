@@ -95,7 +95,7 @@ func openSalvage(ctx context.Context, a *app, store *objstore.Store, o remotelog
 
 func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original cli.TopicDescription, name string) (cli.Printable, error) {
 	configs := map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
-	w, err := cli.CreateAndFillReplicated(ctx, a.target(), name, max(salvage.partitions, 1), int16(original.ReplicationFactor), configs)
+	w, err := cli.CreateAndFill(ctx, a.target(), name, max(salvage.partitions, 1), int16(original.ReplicationFactor), configs)
 	if err != nil {
 		return nil, err
 	}

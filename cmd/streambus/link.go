@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/internal/network/clientconfig"
+	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/security/mskiam"
 )
 
@@ -157,7 +158,7 @@ func linkSettingFlags(s *cli.LinkSettings) *pflag.FlagSet {
 	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "exclude topics whose whole names match this regular expression")
 	f.StringVar(&s.Groups, "groups", "", "only groups whose whole names match this regular expression")
 	f.StringVar(&s.ExcludeGroups, "exclude-groups", "", "exclude groups whose whole names match this regular expression")
-	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(cli.LinkParts, ", "))
+	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(wire.LinkParts, ", "))
 	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
 	f.Int16Var(&s.Replicas, "replicas", 0, "replication factor of new mirrors; 0: the source's, capped at the broker count")
 	return f

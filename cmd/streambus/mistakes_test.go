@@ -149,7 +149,7 @@ func TestProduceWaitsForAnAdvertisedAddressToWork(t *testing.T) {
 			return new(net.Dialer).DialContext(ctx, network, address)
 		}
 		target := diagnosis.Watch(cli.Target{Bootstrap: []string{address}, Options: []kgo.Opt{kgo.Dialer(dial)}})
-		summary, err := cli.ProduceRecords(t.Context(), target, cli.NewProduceOptions("orders"), cli.Each([]*kgo.Record{{Partition: -1}}))
+		summary, err := cli.Produce(t.Context(), target, cli.NewProduceOptions("orders"), strings.NewReader("a\n"))
 		if err != nil || summary.Records != 1 {
 			t.Errorf("%v: %+v, %v", cause, summary, err)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/internal/text/textfile"
 )
 
@@ -60,7 +61,7 @@ func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schem
 			return nil, usage(c, fmt.Errorf("--reference %q is not NAME=SUBJECT:VERSION", text))
 		}
 		version, _ := strconv.Atoi(parts[3]) // at most nine digits
-		schema.References = append(schema.References, client.Reference{Name: parts[1], Subject: parts[2], Version: int32(version)})
+		schema.References = append(schema.References, formats.Reference{Name: parts[1], Subject: parts[2], Version: int32(version)})
 	}
 	in, done, err := openInput(stdin, file)
 	if err != nil {

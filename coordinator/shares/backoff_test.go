@@ -87,7 +87,7 @@ func (q *queue) fetch(member string, records int, exact bool) (taken []delivery.
 		first := from / q.batch * q.batch
 		next = first + q.batch
 		w := delivery.Wanted{Member: member, From: from, Batches: []delivery.LogBatch{{First: first, Last: next - 1}}, Records: records, Size: records, Exact: exact}
-		taken, more = q.d.TakeMore(q.now, &w, taken)
+		taken, more = q.d.Take(q.now, &w, taken)
 	}
 	return taken
 }

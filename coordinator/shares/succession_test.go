@@ -54,7 +54,7 @@ func lead(t *testing.T, m *shares.Machine, epoch int32) *leader {
 func (l *leader) take(member string) kafkaproto.Offset {
 	l.t.Helper()
 	from, _ := l.d.Next()
-	got := l.d.Take(now, &delivery.Wanted{Member: member, From: from, Batches: []delivery.LogBatch{{First: 0, Last: 9}}, Records: 10, Size: 10})
+	got, _ := l.d.Take(now, &delivery.Wanted{Member: member, From: from, Batches: []delivery.LogBatch{{First: 0, Last: 9}}, Records: 10, Size: 10}, nil)
 	if len(got) == 0 {
 		l.t.Fatalf("%s gets nothing from %d on", member, from)
 	}

@@ -67,12 +67,6 @@ func (p Partitions) Of(topic kafkaproto.TopicID) []int32 {
 	return nil
 }
 
-// Has reports whether a partition is in the set.
-func (p Partitions) Has(topic kafkaproto.TopicID, partition int32) bool {
-	_, ok := slices.BinarySearch(p.Of(topic), partition)
-	return ok
-}
-
 // Compare orders topic IDs.
 func Compare(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:]) }
 

@@ -76,7 +76,7 @@ func (g *group) check(given []Partitions) error {
 		for p := range g.topics[t].Partitions {
 			owners := 0
 			for _, ps := range given {
-				if ps.Has(g.topics[t].ID, p) {
+				if slices.Contains(ps.Of(g.topics[t].ID), p) {
 					owners++
 				}
 			}

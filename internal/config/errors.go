@@ -39,6 +39,3 @@ func invalid(value, key, reason string) string {
 
 // Is makes errors.Is(err, ErrInvalidConfig) hold.
 func (e *Error) Is(target error) bool { return target == ErrInvalidConfig }
-
-// KafkaCode is Kafka's error code for it: INVALID_CONFIG.
-func (e *Error) KafkaCode() int16 { return 40 }

@@ -56,25 +56,6 @@ type TopicConfig struct {
 
 	LeaderThrottledReplicas   []string // partition:broker, or *
 	FollowerThrottledReplicas []string
-
-	// Deprecated: Use Tiering.LocalRetention.
-	LocalRetention time.Duration
-	// Deprecated: Use Tiering.LocalRetentionBytes.
-	LocalRetentionBytes int64
-	// Deprecated: Use Tiering.Enable.
-	RemoteStorageEnable bool
-	// Deprecated: Use Tiering.CopyDisable.
-	RemoteLogCopyDisable bool
-	// Deprecated: Use Tiering.DeleteOnDisable.
-	RemoteLogDeleteOnDisable bool
-	// Deprecated: Read preallocate with [Config.TopicEntries].
-	Preallocate bool
-	// Deprecated: Read segment.index.bytes with [Config.TopicEntries].
-	SegmentIndexBytes int64
-	// Deprecated: Read index.interval.bytes with [Config.TopicEntries].
-	IndexIntervalBytes int64
-	// Deprecated: Read file.delete.delay.ms with [Config.TopicEntries].
-	FileDeleteDelay time.Duration
 }
 
 // TopicTiering says what of a topic is copied to the object store, and what stays on the disk besides.

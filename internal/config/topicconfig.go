@@ -190,7 +190,6 @@ func typedTopic(values map[string]any) TopicConfig {
 	if internal, ok := values["internal.segment.bytes"].(int64); ok {
 		segment = max(internal, 1)
 	}
-	tiering := typedTiering(integer, flag)
 	return TopicConfig{
 		CleanupDelete: slices.Contains(policy, "delete"), CleanupCompact: slices.Contains(policy, "compact"),
 		Retention: millis("retention.ms"), RetentionBytes: integer("retention.bytes"),
@@ -212,19 +211,9 @@ func typedTopic(values map[string]any) TopicConfig {
 		FlushMessages:               integer("flush.messages"), FlushInterval: millis("flush.ms"),
 		DeleteRetention: millis("delete.retention.ms"), MinCompactionLag: millis("min.compaction.lag.ms"),
 		MaxCompactionLag: millis("max.compaction.lag.ms"), MinCleanableDirtyRatio: ratio,
-		Tiering: tiering, DeadLetterQueueGroup: flag("errors.deadletterqueue.group.enable"),
+		Tiering: typedTiering(integer, flag), DeadLetterQueueGroup: flag("errors.deadletterqueue.group.enable"),
 		LeaderThrottledReplicas:   list("leader.replication.throttled.replicas"),
 		FollowerThrottledReplicas: list("follower.replication.throttled.replicas"),
-
-		LocalRetention:           tiering.LocalRetention,
-		LocalRetentionBytes:      tiering.LocalRetentionBytes,
-		RemoteStorageEnable:      tiering.Enable,
-		RemoteLogCopyDisable:     tiering.CopyDisable,
-		RemoteLogDeleteOnDisable: tiering.DeleteOnDisable,
-		Preallocate:              flag("preallocate"),
-		SegmentIndexBytes:        integer("segment.index.bytes"),
-		IndexIntervalBytes:       integer("index.interval.bytes"),
-		FileDeleteDelay:          millis("file.delete.delay.ms"),
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 func (c *cluster) startCopying() string {
@@ -33,7 +34,7 @@ func (c *cluster) awaitHealthyCopy() {
 		if err != nil {
 			return err
 		}
-		if l := resp.Links[0]; l.Partitions == 0 || l.LinkLag != (cli.LinkLag{Partitions: l.Partitions}) || len(l.Problems) > 0 {
+		if l := resp.Links[0]; l.Partitions == 0 || l.LinkLag != (wire.LinkLag{Partitions: l.Partitions}) || len(l.Problems) > 0 {
 			return fmt.Errorf("%+v", l)
 		}
 		return nil

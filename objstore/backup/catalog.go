@@ -52,11 +52,6 @@ var ErrNoBackup = errors.New("the store has no backup")
 
 func isNoBackup(err error) bool { return errors.Is(err, ErrNoBackup) }
 
-// Open lists a cluster's backup. An empty cluster stands for the only one in the store.
-func Open(ctx context.Context, s *objstore.Store, cluster string, k *Key) (*Catalog, error) {
-	return OpenTimeline(ctx, s, Selection{Cluster: cluster}, k)
-}
-
 func newCatalog(s *objstore.Store, root string, k *Key) *Catalog {
 	c := &Catalog{root: root, store: s, key: k, rounds: map[kafkaproto.Timestamp]*roundOf{}, images: map[kafkaproto.Timestamp]*controller.Image{}}
 	c.Cluster, c.Timeline = timeline.ParseRoot(root)

@@ -81,7 +81,7 @@ func TestDisplacedRoundsOfEarlierReleases(t *testing.T) {
 		bubble.Run(t, name, func(t *testing.T) {
 			s := newPointStore(t)
 			s.writeOldRounds(c.rounds)
-			catalog, err := Open(t.Context(), s.store, "", nil)
+			catalog, err := Open(t.Context(), s.store, Selection{}, nil)
 			s.check(err)
 			newest, err := catalog.Point(t.Context(), time.Time{})
 			s.check(err)

@@ -96,7 +96,7 @@ func testMarkerFromAClockThatWasAheadStaysCommitted(t *testing.T) {
 }
 
 func (s *transactionStore) newest() (*Catalog, Point) {
-	c, err := Open(s.Context(), s.store, "", nil)
+	c, err := Open(s.Context(), s.store, Selection{}, nil)
 	s.check(err)
 	p, err := c.Point(s.Context(), time.Time{})
 	s.check(err)

@@ -166,7 +166,7 @@ func testDefaultTimelineIsNeverGuessed(t *testing.T) {
 		if c.at > 0 {
 			sel.At = timeOf(onDay(c.at))
 		}
-		got, err := OpenTimeline(t.Context(), s.store, sel, nil)
+		got, err := Open(t.Context(), s.store, sel, nil)
 		if err == nil && got.Timeline != c.want || err != nil && (c.want != ambiguous || !errors.Is(err, ErrAmbiguous)) {
 			t.Errorf("%s: error %v, want timeline %q", name, err, c.want)
 		}
@@ -183,10 +183,10 @@ func testRestoreNeedsAChoiceDuringTakeOver(t *testing.T) {
 	s.check(timeline.Write(t.Context(), s.store, timeline.Descriptor{
 		Cluster: "C", ID: "0123456789abcdef", Ancestors: []string{timeline.Initial}, ForkedAt: timeOf(onDay(3)), Heartbeat: timeOf(onDay(6)), TakingOver: true,
 	}))
-	if _, err := OpenTimeline(t.Context(), s.store, Selection{}, nil); !errors.Is(err, ErrAmbiguous) {
+	if _, err := Open(t.Context(), s.store, Selection{}, nil); !errors.Is(err, ErrAmbiguous) {
 		t.Errorf("the other cluster's rounds are the default: %v", err)
 	}
-	_, err := OpenTimeline(t.Context(), s.store, Selection{At: timeOf(onDay(3))}, nil)
+	_, err := Open(t.Context(), s.store, Selection{At: timeOf(onDay(3))}, nil)
 	s.check(err)
 }
 
@@ -211,10 +211,10 @@ func testRetirementIsLocalToAStore(t *testing.T) {
 
 	// Release 0.3.0 copied the retirement.
 	second.bucket.Poke(timeline.Folder+"C", first.bucket.Peek(timeline.Folder+"C"))
-	if _, err := Open(t.Context(), second.store, "", nil); err == nil || !strings.Contains(err.Error(), "--undo") || len(second.verify().Problems) != 1 {
+	if _, err := Open(t.Context(), second.store, Selection{}, nil); err == nil || !strings.Contains(err.Error(), "--undo") || len(second.verify().Problems) != 1 {
 		t.Errorf("a retired copy: %v, %+v", err, second.verify())
 	}
 	second.check(Unretire(t.Context(), second.store, retire))
-	_, err := Open(t.Context(), second.store, "", nil)
+	_, err := Open(t.Context(), second.store, Selection{}, nil)
 	second.check(err)
 }

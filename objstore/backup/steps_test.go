@@ -92,7 +92,7 @@ func (n *writerNode) take() (rounds int, failures []error) {
 
 func (s *pointStore) point(upTo time.Time) Point {
 	s.Helper()
-	c, err := OpenTimeline(s.Context(), s.store, Selection{At: upTo}, nil)
+	c, err := Open(s.Context(), s.store, Selection{At: upTo}, nil)
 	s.check(err)
 	p, err := c.Point(s.Context(), upTo)
 	s.check(err)

@@ -23,8 +23,8 @@ type Selection struct {
 // ErrAmbiguous reports that more than one timeline could be meant.
 var ErrAmbiguous = errors.New("the backup has several timelines")
 
-// OpenTimeline lists the backup of one timeline.
-func OpenTimeline(ctx context.Context, s *objstore.Store, sel Selection, k *Key) (*Catalog, error) {
+// Open lists the backup of one timeline.
+func Open(ctx context.Context, s *objstore.Store, sel Selection, k *Key) (*Catalog, error) {
 	cluster, err := selectCluster(ctx, s, sel.Cluster)
 	if err != nil {
 		return nil, err

@@ -11,13 +11,7 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// OldestReferenced returns the oldest upload epoch among a log's references below an offset, or math.MaxUint32 if it has
-// none. It reads them all, because epochs need not increase with offsets, for example after a restore of the metadata.
-func OldestReferenced(l *log.Log, end kafkaproto.Offset) (uint32, error) {
-	return new(ReferenceSearch).Oldest(context.Background(), l, end)
-}
-
-// ReferenceSearch repeats OldestReferenced for one replica. It reads the ordinary batches before the first reference only once, because
+// ReferenceSearch repeats a search in the log of one replica. It reads the ordinary batches before the first reference only once, because
 // a topic that has become diskless may have terabytes of them. It reads references again only when the oldest ones have been deleted.
 // The zero value is ready to use.
 type ReferenceSearch struct {
@@ -65,7 +59,9 @@ func (s *ReferenceSearch) start(l *log.Log) kafkaproto.Offset {
 	return from
 }
 
-// Oldest is OldestReferenced. If ctx ends, the next call continues the search.
+// Oldest returns the oldest upload epoch among a log's references below an offset, or math.MaxUint32 if it has none. It considers
+// them all, because epochs need not increase with offsets, for example after a restore of the metadata. If ctx ends, the next call
+// continues the search.
 func (s *ReferenceSearch) Oldest(ctx context.Context, l *log.Log, end kafkaproto.Offset) (uint32, error) {
 	found := scanResult{logPosition: logPosition{next: s.start(l)}, oldest: math.MaxUint32}
 	if last := s.scanned.Load(); last != nil && last.next <= end && last.describes(l) {

@@ -94,7 +94,7 @@ func TestOldestReferenceNeedNotBeFirst(t *testing.T) {
 			c.epoch.Store(epoch)
 			c.write(s, 0, 1)
 		}
-		if oldest, err := OldestReferenced(c.logOf(s), 3); oldest != 4 || err != nil {
+		if oldest, err := new(ReferenceSearch).Oldest(t.Context(), c.logOf(s), 3); oldest != 4 || err != nil {
 			t.Errorf("epoch %d, error %v", oldest, err)
 		}
 	})

@@ -57,13 +57,6 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// NotSent reports whether err is from a request that certainly did not reach the node. Such a request can be retried
-// without the risk of executing it twice.
-func NotSent(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && !e.MaybeSent
-}
-
 // withCause returns an error that wraps both kind, one of the errors above, and its cause.
 func withCause(kind, cause error) error {
 	if cause == nil || errors.Is(cause, kind) {

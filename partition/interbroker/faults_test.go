@@ -91,7 +91,7 @@ func TestGarbageClosesTheConnection(t *testing.T) {
 				n.next()
 			})
 			err := r.query("a")
-			if !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrLost) || NotSent(err) {
+			if !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrLost) || notSent(err) {
 				t.Fatal(err)
 			}
 		})
@@ -216,10 +216,10 @@ func TestQueuedRequestFailsAsNotSent(t *testing.T) {
 	_, err := r.Do(ctx, 2, 0, metadataFor("c"))
 	want(t, err, context.DeadlineExceeded, false)
 	r.clock.Advance(time.Second)
-	if err := <-first; NotSent(err) {
+	if err := <-first; notSent(err) {
 		t.Fatal(err)
 	}
-	if err := <-second; !NotSent(err) {
+	if err := <-second; !notSent(err) {
 		t.Fatal(err)
 	}
 	close(stop)

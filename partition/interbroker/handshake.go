@@ -67,15 +67,12 @@ func roundTrip(raw *rawconn.Conn, req kmsg.Request, resp kmsg.Response) error {
 	return err
 }
 
-// chooseVersion sets a request's version to the highest that both sides support. A raw request keeps its version. It
-// returns false if the node supports no suitable version.
+// chooseVersion sets a request's version to the highest that both sides support. It returns false if
+// the node supports no suitable version.
 func (c *conn) chooseVersion(req kmsg.Request) bool {
 	supported, ok := c.versions[req.Key()]
 	if !ok {
 		return false
-	}
-	if r, raw := req.(*rawRequest); raw {
-		return supported.lowest <= r.GetVersion() && r.GetVersion() <= supported.highest
 	}
 	version := min(supported.highest, req.MaxVersion())
 	if version < supported.lowest || version < 0 {
@@ -84,25 +81,6 @@ func (c *conn) chooseVersion(req kmsg.Request) bool {
 	req.SetVersion(version)
 	return true
 }
-
-// rawRequest is a request whose body its caller has encoded.
-type rawRequest struct {
-	kmsg.Request
-	body []byte
-}
-
-// newRawRequest returns nil if kmsg does not know the API key or the version: then the format of the headers is not known either.
-func newRawRequest(key, version int16, body []byte) *rawRequest {
-	req := kmsg.RequestForKey(key)
-	if req == nil || version < 0 || version > req.MaxVersion() {
-		return nil
-	}
-	req.SetVersion(version)
-	return &rawRequest{Request: req, body: body}
-}
-
-// AppendTo appends the body.
-func (r *rawRequest) AppendTo(dst []byte) []byte { return append(dst, r.body...) }
 
 // taggedHeader reports whether the response header has tagged fields (header version 1). An ApiVersions response never
 // has them (KIP-511).

@@ -47,7 +47,7 @@ func (n *nodeConn) next() (request, bool) {
 	if _, err := io.ReadFull(n.r, frame); err != nil {
 		return request{}, false
 	}
-	h, body, err := kafkaproto.ParseRequestHeader(frame)
+	h, body, err := kafkaproto.ParseRequestHeader(frame, nil)
 	return request{h, body}, err == nil
 }
 
@@ -247,7 +247,7 @@ func want(t *testing.T, err, kind error, maybeSent bool) {
 		t.Fatalf("got %v, want an *Error", err)
 	case !errors.Is(err, kind):
 		t.Fatalf("got %v, want %v", err, kind)
-	case e.MaybeSent != maybeSent || NotSent(err) == maybeSent:
+	case e.MaybeSent != maybeSent:
 		t.Fatalf("%v: may have arrived: %v", err, e.MaybeSent)
 	case e.MaybeSent != strings.Contains(err.Error(), "may have arrived"):
 		t.Fatalf("the text does not say it: %v", err)
@@ -291,4 +291,10 @@ func loopbackPool(t testing.TB, s script) *Pool {
 	p := NewPool(Options{Net: n, Clock: env.System().Clock, Timeout: timeout, Address: func(int32) (string, bool) { return addr, true }})
 	t.Cleanup(p.Close)
 	return p
+}
+
+// notSent reports whether err is from a request that certainly did not reach the node.
+func notSent(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && !e.MaybeSent
 }

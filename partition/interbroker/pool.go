@@ -187,18 +187,6 @@ func (p *Pool) FetchThen(ctx context.Context, node int32, lane int, req *kmsg.Fe
 	c.watch(ctx, k)
 }
 
-// DoRaw sends a request whose body the caller has encoded in the given version, and returns the response without
-// decoding it. It fails with ErrVersion if the node does not support that version. The timeout is Options.Timeout,
-// regardless of any wait that the body specifies. DoRaw copies the body before it waits. The caller must call the
-// frame's Release.
-func (p *Pool) DoRaw(ctx context.Context, node int32, lane int, key, version int16, body []byte) (*Frame, error) {
-	req := newRawRequest(key, version, body)
-	if req == nil {
-		return nil, &Error{Node: node, Err: ErrVersion}
-	}
-	return p.exchange(ctx, node, lane, req)
-}
-
 // Versions returns the range of versions of an API that a node serves, for callers that must know it before they build a request. It
 // connects if there is no connection.
 func (p *Pool) Versions(ctx context.Context, node int32, lane int, key int16) (lowest, highest int16, err error) {

@@ -100,30 +100,6 @@ func TestHandshakeFallsBackToVersionZero(t *testing.T) {
 	}
 }
 
-func TestRawBodiesPassUnchanged(t *testing.T) {
-	r := newRig(t, nil, echo)
-	for _, version := range []int16{1, 9} { // plain and flexible headers
-		req := metadataFor("raw")
-		req.SetVersion(version)
-		frame, err := r.DoRaw(context.Background(), 2, 0, 3, version, req.AppendTo(nil))
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp := kmsg.NewPtrMetadataResponse()
-		resp.SetVersion(version)
-		if err := resp.ReadFrom(frame.Body()); err != nil || version == 9 && *resp.ClusterID != "raw" {
-			t.Fatal(version, err)
-		}
-		frame.Release()
-	}
-	for _, version := range []int16{-1, 10, 99} {
-		_, err := r.DoRaw(context.Background(), 2, 0, 3, version, nil)
-		want(t, err, ErrVersion, false)
-	}
-	_, err := r.DoRaw(context.Background(), 2, 0, 9999, 0, nil)
-	want(t, err, ErrVersion, false)
-}
-
 func TestFetchedRecordsAreNotCopied(t *testing.T) {
 	p := loopbackPool(t, echo)
 	for _, size := range []int32{0, 10, 1 << 20, maxBuffer + 5, 5*maxBuffer + 1} {
@@ -320,9 +296,6 @@ func TestErrorsCarryKafkasCodes(t *testing.T) {
 		if got := kafkaproto.Code(&Error{Err: err}); got != code.Num {
 			t.Errorf("%v has code %d", err, got)
 		}
-	}
-	if NotSent(nil) || NotSent(errors.New("x")) {
-		t.Error("nothing is known of these")
 	}
 }
 

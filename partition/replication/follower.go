@@ -110,9 +110,6 @@ func Follow(leader int32, epoch kafkaproto.LeaderEpoch, log LocalLog, high kafka
 	}
 }
 
-// Epoch returns the leader epoch.
-func (f *Follower) Epoch() kafkaproto.LeaderEpoch { return f.epoch }
-
 // HighWatermark returns the follower's high watermark: the lower of the leader's high watermark and the follower's log
 // end offset. It falls only if the log is truncated below it, which no clean election causes.
 func (f *Follower) HighWatermark() kafkaproto.Offset { return f.highWatermark }

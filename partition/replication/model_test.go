@@ -335,7 +335,7 @@ func (m *model) handleResponse(n *node, w responseMessage) {
 		f.Truncated(n.local())
 	case DoListOffsets:
 		l := m.node(req.Leader)
-		f.LeaderOffsets(m.now, f.Epoch(), 0, kafkaproto.Offset(len(l.log)))
+		f.LeaderOffsets(m.now, f.epoch, 0, kafkaproto.Offset(len(l.log)))
 	}
 	if f.action == DoTruncate || f.action == DoListOffsets {
 		m.fail("replica %d is out of range of a log that lost nothing", n.id)

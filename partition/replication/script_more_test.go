@@ -49,7 +49,7 @@ func (s *followerScript) run(t *testing.T, d *datadriven.TestData) string {
 	case "answer":
 		return s.respond(t, d) + s.state()
 	case "offsets":
-		a := s.f.LeaderOffsets(moment(t, d), s.f.Epoch(), offset(t, d, "start", 0), offset(t, d, "end", 0))
+		a := s.f.LeaderOffsets(moment(t, d), s.f.epoch, offset(t, d, "start", 0), offset(t, d, "end", 0))
 		return s.act(a, nil) + s.state()
 	case "flushed":
 		s.Flushed = offset(t, d, "end", 0)

@@ -45,9 +45,6 @@ func NewChannel(secret *Secret, node int32, optional bool) (*Channel, error) {
 	}}, nil
 }
 
-// Optional tells whether nodes without a secret are accepted.
-func (c *Channel) Optional() bool { return c.optional }
-
 const (
 	bindingLabel = "EXPORTER-Channel-Binding"
 	recordByte   = 0x16 // the first byte of a TLS handshake

@@ -153,10 +153,4 @@ func TestOptionsAreReadAsInJava(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
-	if name, ok := Named("/usr/bin/kafka-topics.sh"); !ok || name != "kafka-topics" {
-		t.Errorf("got %s, %v", name, ok)
-	}
-	if _, ok := Named("streambus"); ok {
-		t.Error("streambus is one of Kafka's tools")
-	}
 }

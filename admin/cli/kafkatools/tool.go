@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -62,12 +60,6 @@ func Tools() []Help {
 		list = append(list, Help{t.name, t.short, "  streambus " + t.name + " " + t.example})
 	}
 	return list
-}
-
-// Named returns the tool that a program's name or path stands for.
-func Named(program string) (string, bool) {
-	name := strings.TrimSuffix(path.Base(program), ".sh")
-	return name, slices.ContainsFunc(tools(), func(t *tool) bool { return t.name == name })
 }
 
 // call is a running invocation of a tool, with its parsed options.

@@ -148,9 +148,6 @@ func (d *Delivery) ResumeBackoff(now time.Time, previous *Delivery) {
 	d.waiting.expire(now)
 }
 
-// Resumable reports whether ResumeBackoff can use this Delivery.
-func (d *Delivery) Resumable() bool { return d.o.Backoff > 0 && len(d.spans) > 0 }
-
 // Waiting returns the number of records whose backoff ends after now, and the earliest of those ends.
 func (d *Delivery) Waiting(now time.Time) (records int64, next time.Time) {
 	return d.waiting.inBackoff(now)

@@ -16,7 +16,8 @@ var backoffOptions = Options{MaxDeliveries: 5, MaxInFlight: 100, LockFor: time.M
 func acquireUpTo(d *Delivery, now time.Time, last kafkaproto.Offset) []Taken {
 	d.Expire(now)
 	from, _ := d.Next()
-	return d.Take(now, &Wanted{Member: "m", From: from, Batches: []LogBatch{{Last: last}}, Records: 10, Size: 10})
+	taken, _ := d.Take(now, &Wanted{Member: "m", From: from, Batches: []LogBatch{{Last: last}}, Records: 10, Size: 10}, nil)
+	return taken
 }
 
 func releaseAll(d *Delivery, now time.Time) shares.Change {
@@ -106,7 +107,7 @@ func TestAcquiredRecordBacksOffAfterAFailover(t *testing.T) {
 
 func TestFailedWriteIsRepeatedWithABackoff(t *testing.T) {
 	d, now := New(backoffOptions, &shares.State{}), time.Unix(1000, 0)
-	d.Take(now, &Wanted{Member: "m", Batches: []LogBatch{{Last: 1}, {First: 2, Last: 2, Skip: true}}, Records: 10, Size: 10})
+	d.Take(now, &Wanted{Member: "m", Batches: []LogBatch{{Last: 1}, {First: 2, Last: 2, Skip: true}}, Records: 10, Size: 10}, nil)
 	d.Acknowledge(now, "m", []Ack{{First: 1, Last: 1, Types: []AckType{Accept}}})
 	d.TakeWrite()
 	d.Written(now, false)
@@ -151,7 +152,7 @@ func TestSkippedBatchDoesNotArchiveTheRestOfAPartialBatch(t *testing.T) {
 	for _, backoff := range []time.Duration{0, time.Second} {
 		d := New(Options{MaxDeliveries: 5, MaxInFlight: 100, LockFor: time.Minute, Backoff: backoff, MaxBackoff: backoff}, &shares.State{})
 		batches := []LogBatch{{Last: 149}, {First: 150, Last: 150, Skip: true}}
-		got := d.Take(time.Unix(1000, 0), &Wanted{Member: "m", Batches: batches, Records: 500, Size: 500, Exact: true})
+		got, _ := d.Take(time.Unix(1000, 0), &Wanted{Member: "m", Batches: batches, Records: 500, Size: 500, Exact: true}, nil)
 		if len(got) != 1 || got[0].Last != 99 || d.End() != 100 {
 			t.Errorf("acquired %v, and continues at %d", got, d.End())
 		}

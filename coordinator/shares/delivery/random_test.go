@@ -68,7 +68,8 @@ func TestNoRecordIsLostOrGivenTwice(t *testing.T) {
 				for o := from / 6 * 6; o < records; o += 6 {
 					w.Batches = append(w.Batches, LogBatch{First: o, Last: o + 5, Skip: o == 18})
 				}
-				for _, got := range d.Take(now, &w) {
+				acquired, _ := d.Take(now, &w, nil)
+				for _, got := range acquired {
 					for o := got.First; o <= got.Last; o++ {
 						if owner[o] != "" || accepted[o] || o/6 == 3 || int(got.Count) > d.o.MaxDeliveries {
 							fail("%s got %d, which %q has, accepted %v", member, o, owner[o], accepted[o])

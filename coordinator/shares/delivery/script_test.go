@@ -95,7 +95,8 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		}
 		w.Member, w.From = member, next
 		fmt.Fprintf(&out, "from %d:", next)
-		for _, r := range s.d.Take(s.now, &w) {
+		taken, _ := s.d.Take(s.now, &w, nil)
+		for _, r := range taken {
 			fmt.Fprintf(&out, " %d-%d/%d", r.First, r.Last, r.Count)
 		}
 		out.WriteString("\n")

@@ -39,14 +39,10 @@ type Taken struct {
 
 // Take acquires records for a member, and returns their ranges. It immediately archives offsets that are missing from
 // the log, as after compaction, and batches with Skip. Kafka: SharePartition.acquire.
-func (d *Delivery) Take(now time.Time, w *Wanted) []Taken {
-	taken, _ := d.TakeMore(now, w, nil)
-	return taken
-}
-
-// TakeMore is Take for a request that reads the log at several ascending offsets. taken is the previous result, which
-// counts against w.Records, and is extended. more is false if the request must not acquire any later records.
-func (d *Delivery) TakeMore(now time.Time, w *Wanted, taken []Taken) (all []Taken, more bool) {
+//
+// A request may read the log at several ascending offsets. taken is then the previous result, which counts against
+// w.Records, and is extended. more is false if the request must not acquire any later records.
+func (d *Delivery) Take(now time.Time, w *Wanted, taken []Taken) (all []Taken, more bool) {
 	if w.Apart && (w.Combined || len(taken) > 0) {
 		return taken, false
 	}

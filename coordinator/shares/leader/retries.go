@@ -78,7 +78,7 @@ func (sp *sharePartition) acquireRetries(o *Options, w *Wanted) (r retries) {
 			break
 		}
 		before := len(r.taken)
-		r.taken, r.more = sp.d.TakeMore(sp.now(), w.from(first, &read), r.taken)
+		r.taken, r.more = sp.d.Take(sp.now(), w.from(first, &read), r.taken)
 		r.next = read.batches[len(read.batches)-1].Last + 1
 		readBytes += len(*buf)
 		sp.mu.Unlock()

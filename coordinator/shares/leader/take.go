@@ -166,7 +166,7 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 		return got, sp.closeErr
 	}
 	sp.d.StartMoved(read.start)
-	taken, _ := sp.d.TakeMore(sp.now(), w.from(from, &read), due.taken)
+	taken, _ := sp.d.Take(sp.now(), w.from(from, &read), due.taken)
 	if n := len(taken); n == 0 || taken[n-1].Last < from {
 		read.Release()
 		sp.newFirst = read.apart && len(due.taken) > 0

@@ -6,12 +6,8 @@ import (
 	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/internal/schema/formats/avro"
 	"github.com/streambus/streambus/internal/schema/formats/jsonschema"
-	"github.com/streambus/streambus/internal/schema/formats/limit"
 	"github.com/streambus/streambus/internal/schema/formats/protobuf"
 )
-
-// Type is a schema's format, as the REST API spells it.
-type Type = formats.Type
 
 // The supported formats.
 const (
@@ -21,10 +17,7 @@ const (
 )
 
 // ParseType accepts a format's name in any case. Empty means Avro.
-func ParseType(s string) (Type, error) { return formats.ParseType(s) }
-
-// Reference names a version of another subject that a schema imports.
-type Reference = formats.Reference
+func ParseType(s string) (formats.Type, error) { return formats.ParseType(s) }
 
 type (
 	// AvroSchema is the field Parsed of an Avro schema that Client.Load returns.
@@ -41,12 +34,9 @@ type (
 	JSONOutline = jsonschema.Outline
 )
 
-// ErrValueLimit marks a value that exceeds a limit of the decoder.
-var ErrValueLimit = limit.ErrValue
-
 // Parse parses a registered schema without a registry. lookup supplies the referenced schemas. Servers use Client.Parse instead.
-func (s *Schema) Parse(ctx context.Context, lookup func(Reference) (*Schema, error)) (*formats.Schema, error) {
-	resolve := func(r Reference) (formats.Source, error) {
+func (s *Schema) Parse(ctx context.Context, lookup func(formats.Reference) (*Schema, error)) (*formats.Schema, error) {
+	resolve := func(r formats.Reference) (formats.Source, error) {
 		other, err := lookup(r)
 		if err != nil {
 			return formats.Source{}, err

@@ -185,7 +185,7 @@ func (r *run) checkRestore() {
 
 	// A restore point that the shutdown writes must not count.
 	e := bubble.Env(t)
-	catalog, err := backup.OpenTimeline(t.Context(), r.buckets.store.Store("", objstore.Options{Env: e}), backup.Selection{}, nil)
+	catalog, err := backup.Open(t.Context(), r.buckets.store.Store("", objstore.Options{Env: e}), backup.Selection{}, nil)
 	check(t, err)
 	point, err := catalog.Point(t.Context(), time.Time{})
 	check(t, err)

@@ -191,7 +191,7 @@ func TestTopicRestoreFillsProtectedTopics(t *testing.T) {
 	record := cli.CopiedRecord{Key: []byte(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}`), Value: []byte(schemaFields.Replace(`{"id":7,$int}`))}
 	owned := map[string]string{"schema.registry.owner": "streambus", "cleanup.policy": "compact"}
 	for topic, configs := range map[string]map[string]string{schemasTopic: owned, "renamed": owned, "validated": {"confluent.value.schema.validation": "true"}} {
-		filler, err := cli.CreateAndFill(t.Context(), cli.Target{Bootstrap: f.Addrs()}, topic, 1, configs)
+		filler, err := cli.CreateAndFill(t.Context(), cli.Target{Bootstrap: f.Addrs()}, topic, 1, -1, configs)
 		check(t, err)
 		check(t, filler.Write(t.Context(), record), filler.Close(t.Context()))
 	}

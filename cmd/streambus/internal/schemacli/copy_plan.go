@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 )
 
 type versionKey struct {
@@ -99,7 +100,7 @@ func (s *snapshot) readSetting(ctx context.Context, c *client.Client, key settin
 	return nil
 }
 
-func (s *snapshot) referenced(r client.Reference) (*client.Schema, error) {
+func (s *snapshot) referenced(r formats.Reference) (*client.Schema, error) {
 	key := versionKey{r.Subject, r.Version}
 	if s.byKey[key] == nil {
 		return nil, fmt.Errorf("%s is missing", key)

@@ -12,11 +12,12 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 )
 
 // format writes schemas and values without the product's encoders.
 type format interface {
-	schemaType() client.Type
+	schemaType() formats.Type
 	scalars() []scalar
 	followsRename(field) bool
 	hasOneofs() bool
@@ -54,7 +55,7 @@ func encodeDouble(n int) ([]byte, any) {
 
 type avro struct{}
 
-func (avro) schemaType() client.Type    { return client.Avro }
+func (avro) schemaType() formats.Type   { return client.Avro }
 func (avro) followsRename(f field) bool { return f.alias != "" }
 func (avro) hasOneofs() bool            { return false }
 
@@ -160,7 +161,7 @@ func (a avro) branchValue(g *generator, t *typ, first int) ([]byte, any) {
 
 type protobuf struct{}
 
-func (protobuf) schemaType() client.Type  { return client.Protobuf }
+func (protobuf) schemaType() formats.Type { return client.Protobuf }
 func (protobuf) followsRename(field) bool { return true }
 func (protobuf) hasOneofs() bool          { return true }
 
@@ -247,7 +248,7 @@ func (p protobuf) field(g *generator, number protowire.Number, t *typ) ([]byte, 
 
 type jsonSchema struct{ inUnion bool }
 
-func (jsonSchema) schemaType() client.Type  { return client.JSON }
+func (jsonSchema) schemaType() formats.Type { return client.JSON }
 func (jsonSchema) followsRename(field) bool { return false }
 func (jsonSchema) hasOneofs() bool          { return false }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/objstore/iceberg/internal/spec"
 )
 
@@ -36,7 +37,7 @@ func protoField1(content string) string { return "\x00\x0a" + string(rune(len(co
 
 // connectCases have one field, v. Decimals appear unscaled.
 var connectCases = []struct {
-	format             client.Type
+	format             formats.Type
 	schema, typ, plain string // plain is the type in schema mode
 	values             map[string]string
 	rejected           rejected

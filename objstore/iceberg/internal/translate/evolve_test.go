@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestEvolutionInEitherOrder(t *testing.T) {
 	for _, c := range []struct {
 		name                        string
-		format                      client.Type
+		format                      formats.Type
 		oldSchema, oldValue, oldRow string
 		newSchema, newValue, newRow string
 		typ                         string

@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/objstore/iceberg/internal/parquettest"
@@ -106,11 +107,11 @@ func (f *fixture) listVersions(segments []string) (list []any) {
 	return list
 }
 
-func (f *fixture) register(typ client.Type, text string, references ...client.Reference) uint32 {
+func (f *fixture) register(typ formats.Type, text string, references ...formats.Reference) uint32 {
 	return f.registerAs("orders-value", typ, text, references...)
 }
 
-func (f *fixture) registerAs(subject string, typ client.Type, text string, references ...client.Reference) uint32 {
+func (f *fixture) registerAs(subject string, typ formats.Type, text string, references ...formats.Reference) uint32 {
 	f.schemas = append(f.schemas, client.Schema{Type: typ, Text: text, References: references})
 	f.subjects[subject] = append(f.subjects[subject], uint32(len(f.schemas)))
 	return uint32(len(f.schemas))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore/iceberg/internal/spec"
 	"github.com/streambus/streambus/objstore/iceberg/internal/translate/decode"
@@ -264,7 +265,7 @@ func newSubjectFixture(t testing.TB) *fixture {
 }
 
 func TestPlainJSONUsesTheLatestSchema(t *testing.T) {
-	for format, versions := range map[client.Type][2]string{
+	for format, versions := range map[formats.Type][2]string{
 		client.JSON: {
 			`{"properties":{"id":{"type":"integer"}},"additionalProperties":false}`,
 			`{"properties":{"id":{"type":"integer"},"note":{"type":"string"}},"additionalProperties":false}`,

@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 )
 
 func TestValuesOfCommonProducers(t *testing.T) {
 	const dateTime = `{"type":"string","format":"date-time"}`
 	for name, c := range map[string]struct {
-		format                      client.Type
+		format                      formats.Type
 		schema, payload, typ, value string
 	}{
 		"Confluent's bytes":                    {client.Avro, `"bytes"`, "abc", "binary", `"616263"`},

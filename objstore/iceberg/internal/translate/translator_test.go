@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/objstore/iceberg/internal/spec"
@@ -99,12 +100,12 @@ func TestOnlyDefiniteRegistryResponsesCauseDeadLetters(t *testing.T) {
 	}
 	expect(t, f.requests, 0)
 	f.close(tr)
-	f.add(&kafkaproto.Record{Value: []byte{}}, framed(f.register(client.Avro, `"R"`, client.Reference{Name: "R", Subject: "r", Version: 9}), ""))
+	f.add(&kafkaproto.Record{Value: []byte{}}, framed(f.register(client.Avro, `"R"`, formats.Reference{Name: "R", Subject: "r", Version: 9}), ""))
 	f.expectReasons("Schema not found", "Schema not found", "no schema id", `reference "R"`)
 }
 
 func TestReferencesAndHeaderIDs(t *testing.T) {
-	for format, texts := range map[client.Type][2]string{
+	for format, texts := range map[formats.Type][2]string{
 		client.Avro:     {record("R", "x", `"int"`), record("M", "r", `"R"`)},
 		client.Protobuf: {`syntax = "proto3"; message R { int32 x = 1; }`, `syntax = "proto3"; import "R"; message M { R r = 1; }`},
 		client.JSON:     {`{"$id":"https://example.com/r","properties":{"x":{"type":"integer"}}}`, `{"properties":{"r":{"$ref":"R"}}}`},
@@ -112,7 +113,7 @@ func TestReferencesAndHeaderIDs(t *testing.T) {
 		f := newFixture(t, true)
 		f.register(format, texts[0])
 		const value = `{"r":{"x":1}}`
-		r := f.encode(f.register(format, texts[1], client.Reference{Name: "R", Subject: "r", Version: 1}), value)
+		r := f.encode(f.register(format, texts[1], formats.Reference{Name: "R", Subject: "r", Version: 1}), value)
 		for _, header := range [][]byte{r.Value[:5], {0: 1, 16: 2}} {
 			f.add(&kafkaproto.Record{Value: r.Value[5:], Headers: []kafkaproto.Header{{Key: "__value_schema_id", Value: header}}})
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -45,7 +46,7 @@ func message(fields string) string {
 type rejected map[string]string // payloads and their reasons
 
 var typeCases = []struct {
-	format                      client.Type
+	format                      formats.Type
 	schema, payload, typ, value string
 	rejected                    rejected
 }{
@@ -170,7 +171,7 @@ func TestUnusableSchemasAreDeadLetters(t *testing.T) {
 
 // FuzzRecord checks that any record of any schema ends in exactly one readable row.
 func FuzzRecord(fuzz *testing.F) {
-	formats := []client.Type{client.Avro, client.Protobuf, client.JSON}
+	formats := []formats.Type{client.Avro, client.Protobuf, client.JSON}
 	for _, c := range typeCases {
 		fuzz.Add(uint8(slices.Index(formats, c.format)), c.schema, c.payload, c.payload)
 	}

@@ -286,7 +286,7 @@ func (r *run) timeline() backup.Selection {
 }
 
 func (r *run) findPoint(source backup.Selection, upTo time.Time) (*backup.Catalog, backup.Point, error) {
-	catalog, err := backup.OpenTimeline(r.t.Context(), r.store.direct, source, nil)
+	catalog, err := backup.Open(r.t.Context(), r.store.direct, source, nil)
 	if err != nil {
 		return nil, backup.Point{}, err
 	}

@@ -1,6 +1,9 @@
 package modeltest
 
-import "github.com/streambus/streambus/admin/cli"
+import (
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/migration/link/wire"
+)
 
 // failOver splits a pair. The active cluster continues alone and crashes, and the standby is promoted. The old cluster then rejoins and takes
 // over again: each of its replicas must have the promoted cluster's history, and nothing of its own.
@@ -40,17 +43,17 @@ func (op *failOver) apply(r *run) {
 	*r = *promoted
 
 	r.restartAll(r.site)
-	r.awaitLink("link is promoted", r.site, "leading", func(cli.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "promote"} })
+	r.awaitLink("link is promoted", r.site, "leading", func(wire.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "promote"} })
 	r.createInternalTopics()
 	r.restartProducers()
 	r.promoteTables(r.link.standby)
 	op.grow(r, "p", "q")
 
 	r.restartAll(r.link.standby)
-	r.awaitLink("old cluster follows", r.link.standby, "following", func(cli.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "switch", DryRun: true} })
+	r.awaitLink("old cluster follows", r.link.standby, "following", func(wire.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "switch", DryRun: true} })
 	r.switchToStandby()
 	r.site, r.link = r.link.standby, &link{standby: r.site, paired: true}
-	r.await("TOPIC.lost is deleted", func() error { return r.deleteStaleMirrors(r.client, cli.LinkStatus{}) })
+	r.await("TOPIC.lost is deleted", func() error { return r.deleteStaleMirrors(r.client, wire.LinkStatus{}) })
 	r.verifyCluster()
 	r.promoteTables(r.link.standby)
 	r.awaitFullISR()

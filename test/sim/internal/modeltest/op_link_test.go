@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 // link is a standby cluster that copies the live one.
@@ -43,13 +44,13 @@ func (r *run) linkCommand(s *site, req cli.LinkRequest) (*cli.LinkAnswer, error)
 }
 
 // awaitLink calls step until the link is in the wanted state, which is empty for no link. A failed command may have taken effect.
-func (r *run) awaitLink(check string, s *site, want string, step func(cli.LinkStatus) cli.LinkRequest) {
+func (r *run) awaitLink(check string, s *site, want string, step func(wire.LinkStatus) cli.LinkRequest) {
 	r.must(check, retryFor(2**waitTimeout, func() error {
 		resp, err := r.linkCommand(s, cli.LinkRequest{Op: "describe", Partitions: true})
 		if err != nil {
 			return err
 		}
-		var status cli.LinkStatus
+		var status wire.LinkStatus
 		if len(resp.Links) > 0 {
 			status = resp.Links[0]
 		}
@@ -80,12 +81,12 @@ func (r *run) createLink(standby *site, paired bool) {
 	if paired {
 		req.Back = &cli.LinkAccess{Bootstrap: standby.addrs}
 	}
-	r.awaitLink("link is created", standby, "following", func(cli.LinkStatus) cli.LinkRequest { return req })
+	r.awaitLink("link is created", standby, "following", func(wire.LinkStatus) cli.LinkRequest { return req })
 	r.link = &link{standby: standby, paired: paired}
 }
 
 func (r *run) deleteLink(s *site) {
-	r.awaitLink("link is deleted", s, "", func(cli.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "delete"} })
+	r.awaitLink("link is deleted", s, "", func(wire.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "delete"} })
 }
 
 // dropLink destroys the standby, if there is one.
@@ -177,7 +178,7 @@ func (r *run) switchToStandby() {
 	operator := newClient(r.link.standby.addrs)
 	operator.id = "streambus"
 	defer operator.close()
-	r.awaitLink("link switches", r.link.standby, "leading", func(status cli.LinkStatus) cli.LinkRequest {
+	r.awaitLink("link switches", r.link.standby, "leading", func(status wire.LinkStatus) cli.LinkRequest {
 		r.await("stale mirrors are deleted", func() error { return r.deleteStaleMirrors(operator, status) })
 		// The plan's group members never leave the source. Force skips no check of the copy.
 		return cli.LinkRequest{Op: "switch", MaxLag: 100_000, HoldMillis: 10_000, Force: !r.link.paired}
@@ -186,7 +187,7 @@ func (r *run) switchToStandby() {
 
 // deleteStaleMirrors applies the documented remedy to the mirrors that may stop: those of deleted topics, those that may have missed a
 // tombstone or a marker, and those that were cleaned while their cluster was active. Any other stopped mirror fails the switch.
-func (r *run) deleteStaleMirrors(operator *client, status cli.LinkStatus) error {
+func (r *run) deleteStaleMirrors(operator *client, status wire.LinkStatus) error {
 	mirrors, err := send[*kmsg.MetadataResponse](operator, anyBroker{}, &kmsg.MetadataRequest{Version: 12})
 	if err != nil {
 		return err
@@ -194,7 +195,7 @@ func (r *run) deleteStaleMirrors(operator *client, status cli.LinkStatus) error 
 	topics := sortedValues(r.topics)
 	for _, m := range mirrors.Topics {
 		i := slices.IndexFunc(topics, func(t *topic) bool { return t.id == m.TopicID })
-		stopped := slices.ContainsFunc(status.Details, func(p cli.LinkPartition) bool { return p.Topic == *m.Topic && p.State == cli.LinkStopped })
+		stopped := slices.ContainsFunc(status.Details, func(p wire.LinkPartition) bool { return p.Topic == *m.Topic && p.State == wire.LinkStopped })
 		incomplete := slices.ContainsFunc(status.Problems, func(text string) bool { return strings.HasPrefix(text, "mirror "+*m.Topic+"-") })
 		stale := !m.IsInternal && (i < 0 || topics[i].hasRecord(func(rec *record) bool {
 			return stopped && rec.tombstonesExpire || incomplete && r.link.paired && rec.expiresAt != never

@@ -58,7 +58,7 @@ func (op *restoreTwice) apply(r *run) {
 	if op.Chained {
 		(&markRestorePoint{}).apply(r) // the abandoned cluster outlives its successor
 		want := first.timeline()
-		got, err := backup.OpenTimeline(r.t.Context(), r.store.direct, backup.Selection{Cluster: want.Cluster}, nil)
+		got, err := backup.Open(r.t.Context(), r.store.direct, backup.Selection{Cluster: want.Cluster}, nil)
 		if !errors.Is(err, backup.ErrAmbiguous) && (err != nil || got.Timeline != want.Timeline) {
 			r.failf("a restore does not guess its timeline", "the default is not %s; error: %v", want.Timeline, err)
 		}
