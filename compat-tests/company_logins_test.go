@@ -165,14 +165,14 @@ func (c *company) testBrowser(t *testing.T) {
 	browser := startBrowser(t)
 	visible := func() string {
 		var text string
-		browse(t, browser, chromedp.Navigate(c.console+"/topics"), chromedp.Evaluate(`document.querySelector("main").innerText`, &text))
+		browse(t, browser, chromedp.Navigate(c.console+"/topics"), evaluate(`document.querySelector("main").innerText`, &text))
 		return topicsIn(text)
 	}
 	expectOnAllNodes := func(want string) {
 		t.Helper()
 		for range clusterNodes {
 			var text string
-			browse(t, browser, chromedp.Evaluate(`fetch("/v1/topics").then((r) => r.text())`, &text, awaited))
+			browse(t, browser, evaluate(`fetch("/v1/topics").then((r) => r.text())`, &text, chromedp.EvalAwaitPromise))
 			if topicsIn(text) != want {
 				t.Errorf("got %s, want the topics %q", text, want)
 			}
@@ -193,7 +193,7 @@ func (c *company) testBrowser(t *testing.T) {
 	browse(t, browser, activate(`[action="/logout"] button`), shows("session has ended"), activate(".notice a"), activate("#confirm"),
 		shows("Provider session ended"), chromedp.Navigate(c.console+"/topics"), shows("Log in with SSO"))
 
-	browse(t, browser, chromedp.SendKeys("[name=user]", "bob", chromedp.ByQuery), chromedp.SendKeys("[name=password]", "user-secret", chromedp.ByQuery),
+	browse(t, browser, chromedp.SendKeys(chromedp.CSS("[name=user]"), "bob"), chromedp.SendKeys(chromedp.CSS("[name=password]"), "user-secret"),
 		activate("main form button"), shows("invoices"))
 	expectOnAllNodes("invoices")
 }

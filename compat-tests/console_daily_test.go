@@ -15,12 +15,12 @@ import (
 
 const produceButton = `form:has([name=headers]) button.primary`
 
-func fieldHas(name, text string) chromedp.Action {
+func fieldHas(name, text string) browserStep {
 	return pageSatisfies(fmt.Sprintf(`document.querySelector("[name=%s]").value.includes(%q)`, name, text))
 }
 
-func replaceIn(name, old, new string) chromedp.Action {
-	return chromedp.Evaluate(fmt.Sprintf(`{ const field = document.querySelector("[name=%s]"); field.value = field.value.replace(%q, %q); }`, name, old, new), nil)
+func replaceIn(name, old, new string) browserStep {
+	return runScript(fmt.Sprintf(`{ const field = document.querySelector("[name=%s]"); field.value = field.value.replace(%q, %q); }`, name, old, new))
 }
 
 func TestConsoleProducesWithSchemas(t *testing.T) {
@@ -74,7 +74,7 @@ func TestConsoleShowsLocalTime(t *testing.T) {
 	}
 	produce(time.January)
 	const utc, winter, summer = "2025-01-01 01:00:00.000Z", "2024-12-31 21:30:00.000-03:30", "2025-06-30 22:30:00.000-02:30"
-	browse(t, browser, emulation.SetTimezoneOverride("America/St_Johns"), b.consolePage("/topics/orders"), shows(utc), activate("[data-zone]"), shows(winter),
+	browse(t, browser, devTools(emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "America/St_Johns"}), b.consolePage("/topics/orders"), shows(utc), activate("[data-zone]"), shows(winter),
 		b.consolePage("/topics/orders?from="+url.QueryEscape(winter)), shows(winter), activate("[data-follow]"))
 	produce(time.July)
 	browse(t, browser, shows(summer), activate("[data-follow]"), activate("[data-open]"), shows(summer+" CreateTime"))

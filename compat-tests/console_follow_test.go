@@ -50,11 +50,11 @@ func writeSteadily(ctx context.Context, t *testing.T, b *broker, topic string) i
 
 // pageMemory returns how much memory the processes of the browser's pages have for themselves.
 func pageMemory(ctx context.Context) (bytes int, err error) {
-	found, err := systeminfo.GetProcessInfo().Do(ctx)
+	found, err := chromedp.CallBrowser(ctx, systeminfo.GetProcessInfo, cdp.Empty{})
 	if err != nil {
 		return 0, err
 	}
-	for _, p := range found {
+	for _, p := range found.ProcessInfo {
 		if p.Type != "renderer" {
 			continue
 		}
@@ -73,22 +73,23 @@ func pageMemory(ctx context.Context) (bytes int, err error) {
 }
 
 // clickOn moves the mouse to an element and clicks. chromedp.Click would first learn of all elements of the page, which are others by then.
-func clickOn(selector string) chromedp.Action {
-	return chromedp.ActionFunc(func(ctx context.Context) error {
-		var at []float64
+func clickOn(selector string) browserStep {
+	return chromedp.Func(func(ctx context.Context, page *chromedp.Target) error {
 		middle := fmt.Sprintf(`(() => { const r = document.querySelector(%q).getBoundingClientRect(); return [r.x + r.width / 2, r.y + r.height / 2] })()`, selector)
-		if err := chromedp.Evaluate(middle, &at).Do(ctx); err != nil {
+		at, err := chromedp.Evaluate[[]float64](middle)(ctx, page)
+		if err != nil {
 			return err
 		}
-		return chromedp.MouseClickXY(at[0], at[1]).Do(ctx)
+		_, err = chromedp.MouseClickXY(at[0], at[1])(ctx, page)
+		return err
 	})
 }
 
 // buttonSays waits for the text of the button that follows. To look for it on the whole page, as shows does, would keep the page from its work.
-func buttonSays(text string) chromedp.Action {
-	return chromedp.ActionFunc(func(ctx context.Context) error {
+func buttonSays(text string) browserStep {
+	return chromedp.Func(func(ctx context.Context, page *chromedp.Target) error {
 		for now := ""; now != text; {
-			if err := chromedp.Evaluate(`document.querySelector("[data-follow]").textContent`, &now).Do(ctx); err != nil {
+			if _, err := evaluate(`document.querySelector("[data-follow]").textContent`, &now)(ctx, page); err != nil {
 				return err
 			}
 			time.Sleep(20 * time.Millisecond)
@@ -108,20 +109,20 @@ func TestConsoleTailsBusyTopic(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(browser, length+time.Minute)
 	defer cancel()
-	run := func(what string, actions ...chromedp.Action) {
+	run := func(what string, actions ...browserStep) {
 		t.Helper()
 		within, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		if err := chromedp.Run(within, actions...); err != nil {
+		if err := chromedp.Do(within, actions...); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
 	// Without this the browser would keep all that the page has received, for chromedp.
-	run("forgetting", cdpnetwork.Disable())
-	run("following", chromedp.Navigate("http://"+b.admin+"/topics/payments"), chromedp.WaitVisible("[data-follow]"), chromedp.Evaluate(`
+	run("forgetting", devTools(cdpnetwork.Disable, cdp.Empty{}))
+	run("following", chromedp.Navigate("http://"+b.admin+"/topics/payments"), chromedp.WaitVisible("[data-follow]"), runScript(`
 		window.clicks = [];
 		new PerformanceObserver((list) => list.getEntries().filter((e) => e.name === "click").forEach((e) => clicks.push(e.duration)))
-			.observe({ type: "event", durationThreshold: 16 });`, nil), chromedp.Click("[data-follow]"), shows("waiting for records"))
+			.observe({ type: "event", durationThreshold: 16 });`), chromedp.Click("[data-follow]"), shows("waiting for records"))
 
 	writing, stop := context.WithTimeout(ctx, length)
 	written := make(chan int, 1)
@@ -133,9 +134,8 @@ func TestConsoleTailsBusyTopic(t *testing.T) {
 		run("stopping", clickOn("[data-follow]"), buttonSays("Resume live tail"))
 		run("going on", clickOn("[data-follow]"), buttonSays("Stop"))
 		memory := 0
-		run("asking for the memory", chromedp.ActionFunc(func(ctx context.Context) (err error) {
-			browser := chromedp.FromContext(ctx).Browser
-			memory, err = pageMemory(cdp.WithExecutor(ctx, browser))
+		run("asking for the memory", chromedp.Func(func(ctx context.Context, _ *chromedp.Target) (err error) {
+			memory, err = pageMemory(ctx)
 			return err
 		}))
 		if most = max(most, memory); clicks%40 == 0 {
@@ -145,17 +145,17 @@ func TestConsoleTailsBusyTopic(t *testing.T) {
 	}
 	records := <-written
 	for counted, end := "", time.Now().Add(20*time.Second); counted != fmt.Sprint(records); {
-		run("counting", chromedp.Evaluate(`document.querySelector("[role=status]").textContent.replace(/\D/g, "")`, &counted), chromedp.Sleep(50*time.Millisecond))
+		run("counting", evaluate(`document.querySelector("[role=status]").textContent.replace(/\D/g, "")`, &counted), chromedp.Sleep(50*time.Millisecond))
 		if time.Now().After(end) {
 			t.Fatalf("the page has counted %s of %d records", counted, records)
 		}
 	}
 	left := 0
-	if run("looking at the list", chromedp.Evaluate(`((list) => list.childNodes.length - list.rows.length)(document.querySelector("tbody"))`, &left)); left > 0 {
+	if run("looking at the list", evaluate(`((list) => list.childNodes.length - list.rows.length)(document.querySelector("tbody"))`, &left)); left > 0 {
 		t.Errorf("the list has %d nodes that are no rows", left)
 	}
 	var slow []float64 // milliseconds, of clicks that took longer than 16
-	run("reading the times", chromedp.Evaluate(`clicks`, &slow))
+	run("reading the times", evaluate(`clicks`, &slow))
 	slices.Sort(slow)
 	slow = append(make([]float64, max(clicks-len(slow), 0)), slow...)
 	p95 := slow[len(slow)*95/100]

@@ -12,27 +12,27 @@ import (
 )
 
 // browse runs actions, and fails the test with the text of the page if one fails.
-func browse(t *testing.T, browser context.Context, actions ...chromedp.Action) {
+func browse(t *testing.T, browser context.Context, actions ...browserStep) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(browser, 3*time.Minute)
 	defer cancel()
-	if err := chromedp.Run(ctx, actions...); err != nil {
+	if err := chromedp.Do(ctx, actions...); err != nil {
 		var page string
-		_ = chromedp.Run(browser, chromedp.Evaluate(`location.href + document.body.innerText.slice(0, 2000)`, &page))
+		_ = chromedp.Do(browser, evaluate(`location.href + document.body.innerText.slice(0, 2000)`, &page))
 		t.Fatalf("%v on %s", err, page)
 	}
 }
 
-func (b *broker) consolePage(path string) chromedp.Action {
+func (b *broker) consolePage(path string) browserStep {
 	return chromedp.Navigate("http://" + b.admin + path)
 }
 
 // activate clicks an element as soon as it exists. Unlike chromedp.Click, it holds no reference that a refresh could invalidate.
-func activate(selector string) chromedp.Action {
+func activate(selector string) browserStep {
 	return pageSatisfies(fmt.Sprintf(`document.readyState === "complete" && document.querySelector(%q).click() === undefined`, selector))
 }
 
-func firstRowHas(text string) chromedp.Action {
+func firstRowHas(text string) browserStep {
 	return pageSatisfies(fmt.Sprintf(`document.querySelector("tbody tr").innerText.includes(%q)`, text))
 }
 

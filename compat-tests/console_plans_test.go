@@ -223,8 +223,8 @@ func callAsAdmin(t *testing.T, b *broker, step string) string {
 // submit runs a script that submits the page's variable form, and returns the text of the next page.
 func (c *planCluster) submit(t *testing.T, script string) (text string) {
 	t.Helper()
-	browse(t, c.browser, chromedp.Evaluate(script, nil), pageSatisfies(`!window.form && document.readyState === "complete"`),
-		chromedp.Evaluate(`document.body.innerText`, &text))
+	browse(t, c.browser, runScript(script), pageSatisfies(`!window.form && document.readyState === "complete"`),
+		evaluate(`document.body.innerText`, &text))
 	return text
 }
 
@@ -253,7 +253,7 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 	run(change.setup...)
 	eventually(t, "the state differs from the result of the change", func() bool { return count() != change.count })
 	var confirms bool
-	browse(t, c.browser, chromedp.Navigate(c.url+expand(change.page)), chromedp.Evaluate(expand(fmt.Sprintf(`
+	browse(t, c.browser, chromedp.Navigate(c.url+expand(change.page)), evaluate(expand(fmt.Sprintf(`
 		window.form = [...document.querySelectorAll('form[action=%q]')].at(-1);
 		form.closest("details")?.setAttribute("open", "");
 		new URLSearchParams(%q).forEach((value, name) => { form.elements[name].value = value; });
@@ -261,7 +261,7 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 	audit("form")
 	if !confirms {
 		c.submit(t, singleClick)
-		browse(t, c.browser, chromedp.Evaluate(`void (window.form = document.querySelector("[name=ticket]").form)`, nil))
+		browse(t, c.browser, runScript(`void (window.form = document.querySelector("[name=ticket]").form)`))
 		audit("preview")
 	}
 	click, applies := singleClick, true
@@ -280,7 +280,7 @@ func (c *planCluster) try(t *testing.T, change consoleChange, disturbance, name 
 		applies = !change.onTopic
 	}
 	var confirmation string
-	browse(t, c.browser, chromedp.Evaluate(`new URLSearchParams(new FormData(form)).toString().replaceAll("%0A", "%0D%0A")`, &confirmation))
+	browse(t, c.browser, evaluate(`new URLSearchParams(new FormData(form)).toString().replaceAll("%0A", "%0D%0A")`, &confirmation))
 	want := count()
 	page := c.submit(t, click)
 	audit("result")

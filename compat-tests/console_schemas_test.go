@@ -50,14 +50,14 @@ var orderSchemas = map[string]string{
 	"JSON":     `{"type":"object","properties":{"order_id":{"type":"integer"},"status":{"enum":["NEW","PAID"]},"total":{"type":"number"}}}`,
 }
 
-func fillIn(name, value string) chromedp.Action {
+func fillIn(name, value string) browserStep {
 	return pageSatisfies(fmt.Sprintf(`document.readyState === "complete" && !!(document.querySelector("[name=%s]:not([type=hidden])").value = %q)`, name, value))
 }
 
 const confirmButton = `[name=ticket] ~ button`
 
-func checkInConsole(b *broker, subject, format, schema string) chromedp.Tasks {
-	return chromedp.Tasks{b.consolePage("/schemas:new?subject=" + url.QueryEscape(subject)), fillIn("type", format), fillIn("schema", schema), activate("button.primary")}
+func checkInConsole(b *broker, subject, format, schema string) browserStep {
+	return chromedp.Steps(b.consolePage("/schemas:new?subject="+url.QueryEscape(subject)), fillIn("type", format), fillIn("schema", schema), activate("button.primary"))
 }
 
 // shellLine runs a command line in which streambus is the broker's binary.
@@ -71,7 +71,7 @@ func shellLine(b *broker, line, stdin string) (string, error) {
 func footerCommands(t *testing.T, browser context.Context) (lines []string) {
 	t.Helper()
 	browse(t, browser, pageSatisfies(`document.readyState === "complete"`),
-		chromedp.Evaluate(`Array.from(document.querySelectorAll("footer pre"), (e) => e.textContent.replace(/^curl/, "curl -sSf"))`, &lines))
+		evaluate(`Array.from(document.querySelectorAll("footer pre"), (e) => e.textContent.replace(/^curl/, "curl -sSf"))`, &lines))
 	return lines
 }
 

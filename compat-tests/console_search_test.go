@@ -24,11 +24,11 @@ func TestConsoleSearchWithoutAPositionKeepsItsRange(t *testing.T) {
 		search(box);
 	}`
 	var rows int
-	noError(t, chromedp.Run(ctx, chromedp.Navigate("http://"+b.admin+"/topics/single?from=1&to=2"), chromedp.WaitVisible("[data-follow]"),
-		chromedp.WaitReady("[data-search][hidden]"), chromedp.Evaluate(timeOut, nil), chromedp.WaitReady("[data-search][hidden]"),
-		chromedp.Evaluate(`document.querySelectorAll("tbody tr").length`, &rows)))
+	noError(t, chromedp.Do(ctx, chromedp.Navigate("http://"+b.admin+"/topics/single?from=1&to=2"), chromedp.WaitVisible("[data-follow]"),
+		chromedp.WaitReady("[data-search][hidden]"), runScript(timeOut), chromedp.WaitReady("[data-search][hidden]"),
+		evaluate(`document.querySelectorAll("tbody tr").length`, &rows)))
 	if rows != 2 {
 		t.Errorf("%d rows, want offsets 1 and 2", rows)
 	}
-	noError(t, chromedp.Run(ctx, chromedp.Evaluate(timeOut+`document.querySelector("[data-follow]").click()`, nil), shows("Live tail: ")))
+	noError(t, chromedp.Do(ctx, runScript(timeOut+`document.querySelector("[data-follow]").click()`), shows("Live tail: ")))
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -65,7 +64,7 @@ func TestConsoleScreenshots(t *testing.T) {
 			browse(t, browser, b.consolePage(path))
 			auditPage(t, browser, script, state+path)
 			var clipped bool
-			if browse(t, browser, chromedp.Evaluate(`all(".scroll").some((e) => e.scrollWidth > e.clientWidth)`, &clipped)); clipped {
+			if browse(t, browser, evaluate(`all(".scroll").some((e) => e.scrollWidth > e.clientWidth)`, &clipped)); clipped {
 				t.Errorf("%s%s: a table is clipped", state, path)
 			}
 			if state != "/healthy" || strings.HasSuffix(path, "PAID") || strings.HasSuffix(path, "bundle") { // these fail by design, or write a file

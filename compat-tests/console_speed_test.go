@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -91,7 +90,7 @@ func typingIn(t *testing.T, browser context.Context, address string) time.Durati
 	ctx, cancel := context.WithTimeout(browser, time.Minute)
 	defer cancel()
 	var times []float64
-	err := chromedp.Run(ctx, chromedp.Navigate(address), chromedp.Evaluate(`(async () => {
+	err := chromedp.Do(ctx, chromedp.Navigate(address), evaluate(`(async () => {
 		const [input, times] = [document.querySelector("[data-live]"), []];
 		for (const text of ["0", "00", "001", "0012", "001", "1", "12"]) {
 			const shown = new Promise((changed) => new MutationObserver(changed).observe(document.querySelector("main"), { childList: true }));
@@ -103,15 +102,13 @@ func typingIn(t *testing.T, browser context.Context, address string) time.Durati
 			await new Promise((over) => setTimeout(over, 100));
 		}
 		return times;
-	})()`, &times, awaited))
+	})()`, &times, chromedp.EvalAwaitPromise))
 	if err != nil {
 		t.Fatalf("%s: %v", address, err)
 	}
 	slices.Sort(times)
 	return time.Duration(times[len(times)/2] * float64(time.Millisecond))
 }
-
-func awaited(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }
 
 func startLargeCluster(t *testing.T) *cluster {
 	topics, groups, _, _ := consoleSizes()
@@ -156,8 +153,8 @@ func paintOf(t *testing.T, browser context.Context, address string) time.Duratio
 	var times []float64
 	for range 3 {
 		at := 0.0
-		err := chromedp.Run(ctx, chromedp.Navigate(address), chromedp.Evaluate(`new Promise((found) => new PerformanceObserver((list) =>
-			list.getEntriesByName("first-contentful-paint").forEach((e) => found(e.startTime))).observe({ type: "paint", buffered: true }))`, &at, awaited))
+		err := chromedp.Do(ctx, chromedp.Navigate(address), evaluate(`new Promise((found) => new PerformanceObserver((list) =>
+			list.getEntriesByName("first-contentful-paint").forEach((e) => found(e.startTime))).observe({ type: "paint", buffered: true }))`, &at, chromedp.EvalAwaitPromise))
 		if err != nil {
 			t.Fatalf("%s: %v", address, err)
 		}

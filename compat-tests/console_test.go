@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
@@ -64,12 +65,12 @@ func startBrowser(t *testing.T, extra ...chromedp.ExecAllocatorOption) context.C
 	})
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(profile), inOwnGroup,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900),
-		chromedp.WSURLReadTimeout(waitTimeout))
+		chromedp.StartTimeout(waitTimeout))
 	ctx, cancel := chromedp.NewExecAllocator(t.Context(), append(options, extra...)...)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)
-	if err := chromedp.Run(ctx); err != nil {
+	if err := chromedp.Do(ctx); err != nil {
 		t.Fatalf("starting chromium: %v", err)
 	}
 	return ctx
@@ -113,7 +114,7 @@ func auditPage(t *testing.T, browser context.Context, script, path string) {
 	t.Helper()
 	const violations = `axe.run(%s).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join(" | ")))`
 	// Hold the refresh, so that the page does not change under axe-core.
-	browse(t, browser, pageSatisfies(`!refreshing && (refreshing = true)`), chromedp.Evaluate(script, nil))
+	browse(t, browser, pageSatisfies(`!refreshing && (refreshing = true)`), runScript(script))
 	for _, mode := range []struct {
 		name, scheme, check string
 		width               int64
@@ -125,21 +126,21 @@ func auditPage(t *testing.T, browser context.Context, script, path string) {
 		var found []string
 		var ran bool
 		browse(t, browser, chromedp.EmulateViewport(mode.width, 900),
-			emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: mode.scheme}}),
-			chromedp.Evaluate(mode.check, &found, awaited), chromedp.Evaluate(`window.ran !== undefined`, &ran))
+			devTools(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: mode.scheme}}}),
+			evaluate(mode.check, &found, chromedp.EvalAwaitPromise), evaluate(`window.ran !== undefined`, &ran))
 		if len(found) > 0 || ran {
 			t.Errorf("%s, %s: a script ran: %v; violations: %s", path, mode.name, ran, strings.Join(found, "\n"))
 		}
 		if folder := os.Getenv("SHOTS"); folder != "" {
 			var picture []byte
-			browse(t, browser, chromedp.FullScreenshot(&picture, 100))
+			browse(t, browser, storeResult(chromedp.FullScreenshot(100), &picture))
 			name, _, _ := strings.Cut(strings.ReplaceAll(path, "/", "-"), "?")
 			if err := cmp.Or(os.MkdirAll(folder, 0o755), os.WriteFile(filepath.Join(folder, mode.name+name+".png"), picture, 0o644)); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	browse(t, browser, chromedp.Evaluate(`refreshing = false`, nil))
+	browse(t, browser, runScript(`refreshing = false`))
 }
 
 // Every page is accessible, and shows no error on a broker without security.
@@ -154,7 +155,7 @@ func TestConsoleAccessibility(t *testing.T) {
 		"/diagnostics/bundle", "/login", "/nope", "/?range=15m",
 	} {
 		var shown string
-		browse(t, browser, b.consolePage(path), chromedp.Evaluate(`document.querySelector("#errors").innerText`, &shown))
+		browse(t, browser, b.consolePage(path), evaluate(`document.querySelector("#errors").innerText`, &shown))
 		if (shown != "") != (path == "/nope") {
 			t.Errorf("%s shows the errors %q", path, shown)
 		}
@@ -162,18 +163,41 @@ func TestConsoleAccessibility(t *testing.T) {
 	}
 }
 
+// browserStep is an action without a result, which can run in a sequence.
+type browserStep = chromedp.Action[chromedp.Void]
+
+func storeResult[T any](action chromedp.Action[T], result *T) browserStep {
+	return chromedp.Func(func(ctx context.Context, page *chromedp.Target) (err error) {
+		*result, err = action(ctx, page)
+		return err
+	})
+}
+
+func evaluate[T any](expression string, result *T, options ...chromedp.EvaluateOption) browserStep {
+	return storeResult(chromedp.Evaluate[T](expression, options...), result)
+}
+
+func runScript(script string) browserStep { return chromedp.Evaluate[chromedp.Void](script) }
+
+// devTools sends a command of the DevTools protocol to the page.
+func devTools[P, R any](command cdp.Command[P, R], params P) browserStep {
+	return chromedp.Func(func(ctx context.Context, page *chromedp.Target) error {
+		_, err := cdp.Call(ctx, page, command, params)
+		return err
+	})
+}
+
 // shows waits until the page has a text.
-func shows(text string) chromedp.Action {
+func shows(text string) browserStep {
 	quoted, _ := json.Marshal(text)
 	return pageSatisfies(fmt.Sprintf("document.querySelector('main').innerText.includes(%s)", quoted))
 }
 
 // pageSatisfies waits until an expression is true. It retries after errors, because the browser may be navigating.
-func pageSatisfies(expression string) chromedp.Action {
-	return chromedp.ActionFunc(func(ctx context.Context) error {
+func pageSatisfies(expression string) browserStep {
+	return chromedp.Func(func(ctx context.Context, page *chromedp.Target) error {
 		for {
-			holds := false
-			if err := chromedp.Evaluate(expression, &holds).Do(ctx); err == nil && holds {
+			if holds, err := chromedp.Evaluate[bool](expression)(ctx, page); err == nil && holds {
 				return nil
 			}
 			select {
@@ -191,22 +215,22 @@ func TestConsoleKeyboardNavigation(t *testing.T) {
 	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["payments"],"to":"latest"}`)
 	ctx, cancel := context.WithTimeout(browser, 2*time.Minute)
 	defer cancel()
-	step := func(what string, actions ...chromedp.Action) {
+	step := func(what string, actions ...browserStep) {
 		t.Helper()
-		if err := chromedp.Run(ctx, actions...); err != nil {
+		if err := chromedp.Do(ctx, actions...); err != nil {
 			var page string
-			_ = chromedp.Run(browser, chromedp.Evaluate(`location.href + document.body.innerText.slice(0, 1000)`, &page))
+			_ = chromedp.Do(browser, evaluate(`location.href + document.body.innerText.slice(0, 1000)`, &page))
 			t.Fatalf("%s: %v on %s", what, err, page)
 		}
 	}
 	// Enter is pressed before the answers to the last letters have come: it must not go to what fewer letters have found.
 	const slowAnswers = `{ const fetch = window.fetch; window.fetch = (...args) => new Promise((go) => setTimeout(go, 200)).then(() => fetch(...args)); }`
-	palette := func(text string) chromedp.Tasks {
-		return chromedp.Tasks{
+	palette := func(text string) browserStep {
+		return chromedp.Steps(
 			chromedp.WaitVisible("[data-jump]"), // the script has run
-			chromedp.Evaluate(slowAnswers, nil),
-			chromedp.KeyEvent("k", chromedp.KeyModifiers(2)), chromedp.WaitVisible("dialog input"), chromedp.KeyEvent(text + kb.Enter),
-		}
+			runScript(slowAnswers),
+			chromedp.KeyEvent("k", chromedp.KeyModifiers(chromedp.ModifierCtrl)), chromedp.WaitVisible("dialog input"), chromedp.KeyEvent(text+kb.Enter),
+		)
 	}
 	step("from the overview to a topic", chromedp.Navigate("http://"+b.admin), palette("payments"), shows("k1"))
 	step("to a record's value", chromedp.WaitVisible("[data-jump]"), chromedp.KeyEvent("j"), chromedp.KeyEvent(kb.Enter), shows("in full"), chromedp.WaitVisible(".opened .record"))
@@ -222,9 +246,9 @@ func TestConsoleTailsTopic(t *testing.T) {
 	b, browser := startConsole(t)
 	ctx, cancel := context.WithTimeout(browser, time.Minute)
 	defer cancel()
-	run := func(actions ...chromedp.Action) {
+	run := func(actions ...browserStep) {
 		t.Helper()
-		if err := chromedp.Run(ctx, actions...); err != nil {
+		if err := chromedp.Do(ctx, actions...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -236,7 +260,7 @@ func TestConsoleTailsTopic(t *testing.T) {
 	run(shows("while it follows"), chromedp.Click("[data-follow]"), shows("Resume live tail"))
 	write("while it has stopped")
 	var rows int
-	run(chromedp.Click("[data-follow]"), shows("while it has stopped"), chromedp.Evaluate(`document.querySelectorAll("tbody tr").length`, &rows))
+	run(chromedp.Click("[data-follow]"), shows("while it has stopped"), evaluate(`document.querySelectorAll("tbody tr").length`, &rows))
 	if rows != 3 {
 		t.Errorf("%d rows, want each record once", rows)
 	}
@@ -252,15 +276,15 @@ func TestConsoleShowsLiveLag(t *testing.T) {
 	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["payments"],"to":"earliest"}`)
 	lag := 0
 	for path, want := range map[string]string{"/group?name=billing": "Total lag\n%d\n", "/groups?filter=billing": "\t0\t1\t%d\t"} {
-		if err := chromedp.Run(ctx, chromedp.Navigate("http://"+b.admin+path), chromedp.WaitVisible("[data-jump]")); err != nil {
+		if err := chromedp.Do(ctx, chromedp.Navigate("http://"+b.admin+path), chromedp.WaitVisible("[data-jump]")); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
 			b.call("POST", "/v1/topics/payments/records", "one more")
 			lag++
 			// The page looks every 5 s, and when it comes to the front.
-			again := chromedp.Evaluate(`document.dispatchEvent(new Event("visibilitychange"))`, nil)
-			if err := chromedp.Run(ctx, again, shows(fmt.Sprintf(want, lag))); err != nil {
+			again := runScript(`document.dispatchEvent(new Event("visibilitychange"))`)
+			if err := chromedp.Do(ctx, again, shows(fmt.Sprintf(want, lag))); err != nil {
 				t.Error(path, err)
 			}
 		}
@@ -271,10 +295,10 @@ func TestConsoleWorksWithoutScripts(t *testing.T) {
 	b, browser := startConsole(t)
 	ctx, cancel := context.WithTimeout(browser, time.Minute)
 	defer cancel()
-	at := func(path, selector string) chromedp.Tasks {
-		return chromedp.Tasks{chromedp.Navigate("http://" + b.admin + path), chromedp.WaitVisible(selector)}
+	at := func(path, selector string) browserStep {
+		return chromedp.Steps(chromedp.Navigate("http://"+b.admin+path), chromedp.WaitVisible(selector))
 	}
-	err := chromedp.Run(ctx, emulation.SetScriptExecutionDisabled(true),
+	err := chromedp.Do(ctx, devTools(emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true}),
 		at("/topics/orders?filter=note", `a[href="/topics/orders/records/0/0"]`), chromedp.Click(`a[href="/topics/orders/records/0/0"]`), chromedp.WaitVisible(".record .tree"),
 		at("/topics", `input[name=filter]`), chromedp.SendKeys(`input[name=filter]`, "pay\r"), chromedp.WaitNotPresent(`a[href="/topics/orders"]`),
 		at("/topics/payments", "details.folded summary"), chromedp.Click("details.folded summary"), chromedp.SendKeys("textarea[name=value]", "by hand"),
