@@ -23,11 +23,11 @@ const maxResetLine = 1 << 20
 // GROUP,TOPIC,PARTITION,OFFSET. Both --export and kafka-consumer-groups --export write them. group is empty if several are
 // to be reset; then each line must name its own.
 //
-// Files that went through an editor or a spreadsheet mean the same: with a byte order mark, in UTF-16, with Windows line
+// Files that went through an editor or a spreadsheet mean the same: with a byte order mark, also of UTF-16, with Windows line
 // ends, separated by semicolons, tabs or blanks, with quotes, and with a header, which may also give the columns
 // another order.
 func readResetFile(r io.Reader, group string) (map[string]map[topicPartition]int64, error) {
-	in := scanLines(textfile.NewReader(r, true), maxResetLine)
+	in := scanLines(textfile.RejectNUL(textfile.NewReader(r)), maxResetLine)
 	f := &resetFile{group: group, plan: map[string]map[topicPartition]int64{}}
 	number := 0
 	for in.Scan() {

@@ -55,8 +55,6 @@ func TestAnOffsetsFileOfAnyProgramGivesTheSamePlan(t *testing.T) {
 		"with other groups":              withGroup + "h,orders,0,9\n",
 		"UTF-16, little endian":          utf16Text(plain, false, true),
 		"UTF-16, big endian":             utf16Text(plain, true, true),
-		"UTF-16 without a mark":          utf16Text(plain, false, false),
-		"UTF-16 without a mark, big":     utf16Text(plain, true, false),
 		"UTF-16 of Windows with header":  utf16Text("Topic\tPartition\tOffset\r\n"+strings.ReplaceAll(separated("\t"), "\n", "\r\n"), false, true),
 	} {
 		plan, err := readResetFile(strings.NewReader(text), "g")
@@ -97,6 +95,8 @@ func TestAWrongLineOfAnOffsetsFileIsNamed(t *testing.T) {
 		"orders,0,3\nbestellung\xe9n,0,3":           `line 2, "bestellung\xe9n,0,3": is not UTF-8`,
 		"orders,0,3\n" + strings.Repeat("x", 200):   `line 2, "` + strings.Repeat("x", 100) + `"...: is neither`,
 		"orders,0,3\n" + strings.Repeat("x", 2<<20): "line 2 is longer than",
+		utf16Text("orders,0,3", false, false):       "without a byte order mark",
+		utf16Text("orders,0,3", true, false):        "without a byte order mark",
 		"\xff\xfea":                                 "not valid UTF-16",
 		"\xff\xfea\x00\x00\xd8b\x00":                "not valid UTF-16",
 	} {

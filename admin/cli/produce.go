@@ -113,6 +113,7 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 	if err != nil {
 		return nil, err
 	}
+	reader.diagnosis = t.diagnosis
 	return produceRecords(ctx, t, o, reader.next, newCreationWatch(t))
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -35,6 +36,8 @@ type recordReader struct {
 	dec     *json.Decoder // nil for lines
 	count   int           // of records or lines read, for errors
 
+	diagnosis *Diagnosis // for warnings; may be nil
+
 	unfinished bool // the input is an export, and its last progress line so far is not its end
 }
 
@@ -43,7 +46,10 @@ func newRecordReader(in io.Reader, o ProduceOptions) (*recordReader, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := textfile.NewReader(in, o.Input == InputJSON)
+	text := textfile.NewReader(in)
+	if o.Input == InputJSON {
+		text = textfile.RejectNUL(text)
+	}
 	r := &recordReader{o: o, in: bufio.NewReaderSize(text, 64<<10)}
 	for _, p := range pairs {
 		r.headers = append(r.headers, kgo.RecordHeader{Key: p[0], Value: []byte(p[1])})
@@ -136,6 +142,9 @@ func (r *recordReader) line() ([]byte, error) {
 			return line, nil
 		case errors.Is(err, bufio.ErrBufferFull):
 		case errors.Is(err, io.EOF) && len(line) > 0:
+			if r.count == 1 && r.diagnosis != nil && bytes.ContainsRune(line, '\r') && utf8.Valid(line) {
+				r.diagnosis.warn("line ends", "the input has CR but no LF, and so is one record; add --split-cr for a record per line")
+			}
 			return line, nil
 		default:
 			return nil, err

@@ -8,8 +8,8 @@ import (
 	"github.com/streambus/streambus/internal/text/textfile"
 )
 
-// ReadText reads all of a text, without its byte order mark and as UTF-8 if it was UTF-16.
-func ReadText(in io.Reader) ([]byte, error) { return io.ReadAll(textfile.NewReader(in, false)) }
+// ReadText reads all of a text, without its byte order mark and as UTF-8 if that mark names another encoding.
+func ReadText(in io.Reader) ([]byte, error) { return io.ReadAll(textfile.NewReader(in)) }
 
 // ReadTextFile is ReadText of a file.
 func ReadTextFile(name string) ([]byte, error) {

@@ -11,7 +11,7 @@ import (
 // NewLineScanner reads lines that end in LF, CRLF or CR from text that is decoded as by ReadText. A line of more than limit bytes
 // fails with bufio.ErrTooLong.
 func NewLineScanner(in io.Reader, limit int) *bufio.Scanner {
-	return scanLines(textfile.NewReader(in, false), limit)
+	return scanLines(textfile.NewReader(in), limit)
 }
 
 // scanLines returns a line at its CR, without waiting for the LF that may follow.

@@ -28,7 +28,7 @@ A record fails if it is not acknowledged within --delivery-timeout, or within --
 whether it may have been stored. After an interrupt, pending records fail once none has been acknowledged for 5 seconds.
 
 Lines end with \n or \r\n, which is not part of the value. All other bytes are sent unchanged, except that a leading
-byte order mark is dropped and UTF-16 input with one is converted to UTF-8. With --split-cr, a \r alone ends a line too.
+byte order mark is dropped and UTF-16 or UTF-32 with one is converted to UTF-8. With --split-cr, a \r alone also ends a line.
 
 With --format json, each record is an object as printed by "consume -o json":
   {"partition":0, "key":"k", "value":"v", "headers":[{"key":"h","value":"x"}], "timestamp":1700000000000}
@@ -102,16 +102,13 @@ func (a *app) produce(o cli.ProduceOptions, file string, splitCR bool, f cli.For
 		return err
 	}
 	defer done()
-	if !splitCR && o.Input != cli.InputJSON && hasCRLineEnds(in) {
-		a.say("warning: the input has CR but no LF, and so is one record; add --split-cr for a record per line")
-	}
 	var bar *cli.Progress
 	if file != "-" && o.PerRecord == nil {
 		bar = a.progress("B", fileSize(file))
 		in = bar.Reader(in)
 	}
 	if splitCR {
-		in = &crConverter{Reader: textfile.NewReader(in, o.Input == cli.InputJSON)}
+		in = &crConverter{Reader: textfile.NewReader(in)}
 	}
 	ctx, stop := interruptible()
 	defer stop()

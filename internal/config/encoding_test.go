@@ -38,7 +38,7 @@ func wide(text string, bigEnd bool) string {
 func TestFilesInUnknownEncodingsAreRefused(t *testing.T) {
 	for name, raw := range map[string]string{
 		"UTF-16 without a mark":       wide("node.id=7\n", false),
-		"UTF-32":                      "\xff\xfe\x00\x00n\x00\x00\x00",
+		"half a character of UTF-32":  "\xff\xfe\x00\x00n\x00",
 		"half a character of UTF-16":  "\xff\xfen\x00o",
 		"half a pair of UTF-16":       "\xff\xfe\x3d\xd8",
 		"UTF-8 mark before Latin-1":   "\xef\xbb\xbfbroker.rack=\xe9",

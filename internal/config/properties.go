@@ -1,10 +1,11 @@
 package config
 
 import (
+	"encoding/json/jsontext"
+	"errors"
 	"fmt"
-	"strconv"
+	"regexp"
 	"strings"
-	"unicode/utf16"
 )
 
 // ParseProperties reads a properties file of Java, as clients of Kafka have them. If a key is there twice, the last value counts.
@@ -131,12 +132,16 @@ func unescape(s string) (string, error) {
 			break
 		}
 		if s[i] == 'u' {
-			r, n, err := unicodeEscape(s[i+1:])
-			if err != nil {
-				return "", err
+			escapes := unicodeEscapes.FindString(s[i-1:])
+			if escapes == "" {
+				return "", errors.New(`\u must be followed by four hexadecimal digits`)
 			}
-			out.WriteRune(r)
-			i += n
+			text, err := jsontext.AppendUnquote(nil, `"`+escapes+`"`) // JSON has the same escapes
+			if err != nil {
+				return "", errors.New(`an escape from \ud800 to \udfff is half of a character: add the other half, or write a backslash as \\`)
+			}
+			out.Write(text)
+			i += len(escapes) - len(`\u`)
 			continue
 		}
 		out.WriteByte(escaped(s[i]))
@@ -158,28 +163,5 @@ func escaped(c byte) byte {
 	return c
 }
 
-// unicodeEscape reads what stands behind \u: four hexadecimal digits, and the other half of a surrogate pair if there is
-// one. It returns how many bytes it took.
-func unicodeEscape(s string) (rune, int, error) {
-	r, err := hex4(s)
-	if err != nil {
-		return 0, 0, err
-	}
-	if utf16.IsSurrogate(r) && strings.HasPrefix(s[4:], `\u`) {
-		if low, err := hex4(s[6:]); err == nil {
-			if pair := utf16.DecodeRune(r, low); pair != '\uFFFD' {
-				return pair, 10, nil
-			}
-		}
-	}
-	return r, 4, nil
-}
-
-func hex4(s string) (rune, error) {
-	if len(s) >= 4 && !strings.ContainsAny(s[:4], "+-_") {
-		if n, err := strconv.ParseUint(s[:4], 16, 16); err == nil {
-			return rune(n), nil
-		}
-	}
-	return 0, fmt.Errorf(`\u must be followed by four hexadecimal digits`)
-}
+// unicodeEscapes matches consecutive escapes, so that both halves of a surrogate pair are decoded together.
+var unicodeEscapes = regexp.MustCompile(`^(\\u[0-9a-fA-F]{4})+`)

@@ -44,9 +44,11 @@ func TestPropertiesSyntaxIsJavas(t *testing.T) {
 }
 
 func TestBadUnicodeEscapeNamesItsLine(t *testing.T) {
-	_, err := parseProperties("a=1\nb=\\u12g4\n", "server.properties")
-	if !errors.Is(err, ErrInvalidConfig) || !strings.Contains(err.Error(), "server.properties:2") {
-		t.Error(err)
+	for _, value := range []string{`\u12g4`, `\u00e9\u12`, `\ud83d`, `\ud83d\u0041`, `\ude00x`} {
+		_, err := parseProperties("a=1\nb="+value+"\n", "server.properties")
+		if !errors.Is(err, ErrInvalidConfig) || !strings.Contains(err.Error(), "server.properties:2") {
+			t.Errorf("%s: %v", value, err)
+		}
 	}
 }
 

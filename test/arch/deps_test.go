@@ -45,6 +45,7 @@ var modules = map[string]struct {
 	"golang.org/x/sync/errgroup":              {nil, "fan-outs with a limit on concurrency"},
 	"golang.org/x/sys":                        {[]string{"internal/system/env", "internal/system/resources", "internal/network/socket", "broker", "test/bench/compare", "test/bench/availability", "test/bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
 	"golang.org/x/net":                        {[]string{"node"}, "limits the connections of the admin port during the start"},
+	"golang.org/x/text":                       {[]string{"internal/text/textfile", "internal/config"}, "UTF-16, UTF-32 and Latin-1"},
 	"golang.org/x/term":                       {[]string{"admin/cli", "cmd/streambus"}, "terminal detection and password prompts"},
 	"github.com/jcmturner/gokrb5":             {[]string{"security/kerberos", "internal/testing/kerberostest"}, "Kerberos messages, keytabs and encryption"},
 	"github.com/minio/minio-go":               {[]string{"objstore"}, "S3's signatures"},
@@ -53,6 +54,7 @@ var modules = map[string]struct {
 	"github.com/coreos/go-oidc":               {[]string{"security/openid"}, "OpenID Connect discovery"},
 	"github.com/go-ldap/ldap":                 {[]string{"node/internal/auth/ldap"}, "the LDAP protocol and its filters"},
 	"github.com/aws/aws-sdk-go-v2":            {[]string{"objstore"}, "AWS profiles, and the credentials of roles and SSO"},
+	"github.com/google/shlex":                 {[]string{"objstore"}, "the words of a credential_process, without a shell"},
 	"github.com/aws/smithy-go":                {[]string{"objstore"}, "the errors and the logger of the AWS SDK"},
 	"go.yaml.in/yaml/v3":                      {[]string{"admin/cli", "cmd/streambus"}, "-o yaml"},
 }

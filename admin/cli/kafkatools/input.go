@@ -8,14 +8,27 @@ import (
 	"os"
 	"strings"
 
-	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/text/textfile"
 )
 
 // maxInput limits the size of an input file, and of a line of the console producer.
 const maxInput = 64 << 20
 
-// readInput returns the text of a file in any encoding that config.Text accepts.
+// readInput returns the text of a file in UTF-8, or in the encoding of its byte order mark.
 func readInput(name string) (string, error) {
+	raw, err := readRawInput(name)
+	if err != nil {
+		return "", err
+	}
+	text, err := textfile.DecodeStrict([]byte(raw))
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", name, err)
+	}
+	return string(text), nil
+}
+
+// readRawInput returns the bytes of a file. Package config decodes properties files, which may also be Latin-1.
+func readRawInput(name string) (string, error) {
 	f, err := os.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", javaError{"java.nio.file.NoSuchFileException", name}
@@ -31,11 +44,7 @@ func readInput(name string) (string, error) {
 	if len(raw) > maxInput {
 		return "", fmt.Errorf("%s is larger than %d MiB", name, maxInput>>20)
 	}
-	text, reason := config.Text(string(raw))
-	if reason != "" {
-		return "", fmt.Errorf("%s %s", name, reason)
-	}
-	return text, nil
+	return string(raw), nil
 }
 
 // jsonInput has the fields of all JSON files of Kafka's tools, since one file may serve several of them. Pointers distinguish a missing or

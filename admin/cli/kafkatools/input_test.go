@@ -13,6 +13,7 @@ func TestInvalidJSONInputIsRejected(t *testing.T) {
 	}
 	for _, test := range []struct{ command, text, want string }{
 		{deleteRecords, "", "not a valid JSON"},
+		{deleteRecords, "{\"partitions\":[{\"topic\":\"caf\xe9\"}]}", "save it as UTF-8"},
 		{deleteRecords, "[]", "expected a JSON object"},
 		{deleteRecords, "null", "Missing partitions field"},
 		{deleteRecords, `{"version":2}`, "version field value 2"},

@@ -39,7 +39,7 @@ func (c *call) readProperties(option string) (map[string]string, error) {
 	if name == "" {
 		return nil, usagef("Option --%s has an empty value", option)
 	}
-	text, err := readInput(name)
+	text, err := readRawInput(name)
 	if err != nil {
 		return nil, err
 	}

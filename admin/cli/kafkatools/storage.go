@@ -123,7 +123,7 @@ func dataDirs(cfg *config.Config) []string {
 }
 
 func loadServerConfig(file string) (*config.Config, error) {
-	text, err := readInput(file)
+	text, err := readRawInput(file)
 	if err != nil {
 		return nil, err
 	}
