@@ -31,17 +31,20 @@ const (
 	defaultSessionDuration = time.Hour
 	// globalSTSRegion is the SDK's name for the endpoint sts.amazonaws.com.
 	globalSTSRegion = "aws-global"
+	// legacyRetryMode is the default of the AWS CLI 1 and of boto3. The SDK rejects it.
+	legacyRetryMode = "legacy"
 )
 
 // awsLoader loads the credentials of an identity. It reads the environment and the files each time, so that changes need no restart.
 type awsLoader struct {
 	AWSIdentity
-	client aws.HTTPClient
+	client   aws.HTTPClient
+	instance *instanceRole
 }
 
 func newAWSLoader(id AWSIdentity) awsLoader {
 	client := awshttp.NewBuildableClient().WithTimeout(credentialTimeout) // the SDK's cache hides the caller's context from requests
-	return awsLoader{id, client.WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })}
+	return awsLoader{id, client.WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true }), &instanceRole{}}
 }
 
 // load uses the first source that is configured. If that fails, it does not continue with another identity.
@@ -69,6 +72,9 @@ func (l awsLoader) load(ctx context.Context) (aws.Credentials, time.Time, error)
 
 // baseProvider returns the first source that is configured, and its name for errors.
 func (l awsLoader) baseProvider(ctx context.Context) (source string, provider aws.CredentialsProvider, err error) {
+	if os.Getenv("AWS_RETRY_MODE") == legacyRetryMode { // no option keeps the SDK from reading it
+		_ = os.Unsetenv("AWS_RETRY_MODE")
+	}
 	variables, err := config.NewEnvConfig()
 	if l.Profile == "" && variables.Credentials.HasKeys() { // they work whatever is wrong with the other settings
 		return "environment", credentials.StaticCredentialsProvider{Value: variables.Credentials}, nil
@@ -89,6 +95,9 @@ func (l awsLoader) baseProvider(ctx context.Context) (source string, provider aw
 		return source, nil, errors.New("it has no credentials")
 	}
 	cfg, err := l.sdkConfig(ctx, nil)
+	if err == nil && aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)) {
+		cfg.Credentials = l.instance.provider(cfg)
+	}
 	return platformSource(variables), cfg.Credentials, err
 }
 
@@ -126,6 +135,12 @@ func (l awsLoader) profileProvider(ctx context.Context, p *config.SharedConfig) 
 		base = credentialProcess(p.CredentialProcess)
 	case p.RoleARN != "" && p.CredentialSource == "" && p.WebIdentityTokenFile == "": // the SDK would try the instance role
 		return nil, errors.New("role_arn requires source_profile, web_identity_token_file or credential_source")
+	case p.CredentialSource == "Ec2InstanceMetadata" && !p.Credentials.HasKeys():
+		cfg, err := l.sdkConfig(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		return assumeRoleWith(cfg, l.instance.provider(cfg), profileRole(p), sessionDuration(p)), nil
 	default:
 		cfg, err := l.sdkConfig(ctx, p)
 		return cfg.Credentials, err
@@ -133,7 +148,11 @@ func (l awsLoader) profileProvider(ctx context.Context, p *config.SharedConfig) 
 	if err != nil || p.RoleARN == "" {
 		return base, err
 	}
-	return l.assumeRole(ctx, base, AWSIdentity{RoleARN: p.RoleARN, SessionName: p.RoleSessionName, ExternalID: p.ExternalID}, sessionDuration(p))
+	return l.assumeRole(ctx, base, profileRole(p), sessionDuration(p))
+}
+
+func profileRole(p *config.SharedConfig) AWSIdentity {
+	return AWSIdentity{RoleARN: p.RoleARN, SessionName: p.RoleSessionName, ExternalID: p.ExternalID}
 }
 
 func sessionDuration(p *config.SharedConfig) time.Duration {
@@ -145,14 +164,27 @@ func (l awsLoader) assumeRole(ctx context.Context, base aws.CredentialsProvider,
 	if err != nil {
 		return nil, err
 	}
+	return assumeRoleWith(cfg, base, role, duration), nil
+}
+
+func assumeRoleWith(cfg aws.Config, base aws.CredentialsProvider, role AWSIdentity, duration time.Duration) aws.CredentialsProvider {
+	cfg.Credentials = base
 	cfg.BaseEndpoint = nil // AWS_ENDPOINT_URL names the object store
-	return stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), role.RoleARN, func(o *stscreds.AssumeRoleOptions) {
+	return stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg, preferExplicitEndpoint), role.RoleARN, func(o *stscreds.AssumeRoleOptions) {
 		o.RoleSessionName = cmp.Or(role.SessionName, defaultSessionName)
 		o.Duration = duration
 		if role.ExternalID != "" {
 			o.ExternalID = &role.ExternalID
 		}
-	}), nil
+	})
+}
+
+// preferExplicitEndpoint disables the settings that select one of Amazon's endpoints, which STS rejects together with an explicit one.
+func preferExplicitEndpoint(o *sts.Options) {
+	if o.BaseEndpoint != nil {
+		o.EndpointOptions.UseFIPSEndpoint = aws.FIPSEndpointStateDisabled
+		o.EndpointOptions.UseDualStackEndpoint = aws.DualStackEndpointStateDisabled
+	}
 }
 
 // sdkConfig returns the SDK's configuration for a profile, or with nil for the environment.
@@ -166,37 +198,37 @@ func (l awsLoader) sdkConfig(ctx context.Context, p *config.SharedConfig, option
 		duration = sessionDuration(p)
 		options = append(options, config.WithSharedConfigProfile(p.Profile))
 	}
-	var metadata instanceMetadata
 	options = append(options,
 		config.WithRegion(region), config.WithHTTPClient(l.client), config.WithLogger(logging.Nop{}),
 		config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }),                               // the callers retry
 		config.WithEndpointCredentialOptions(func(o *endpointcreds.Options) { o.HTTPClient = l.client }), // the default has no timeout
-		config.WithEC2RoleCredentialOptions(func(o *ec2rolecreds.Options) { o.Client = &metadata }),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
 			o.RoleSessionName = cmp.Or(o.RoleSessionName, defaultSessionName)
 			o.Duration = duration
+			if client, ok := o.Client.(*sts.Client); ok {
+				o.Client = sts.New(client.Options(), preferExplicitEndpoint)
+			}
 		}),
 		config.WithWebIdentityRoleCredentialOptions(func(o *stscreds.WebIdentityRoleOptions) {
 			o.RoleSessionName = cmp.Or(o.RoleSessionName, defaultSessionName)
 			o.Duration = duration
+			if client, ok := o.Client.(*sts.Client); ok {
+				o.Client = sts.New(client.Options(), preferExplicitEndpoint)
+			}
 		}),
 	)
-	// Not strict: readAWSProfile has checked the files, unless the keys in the environment make them irrelevant.
-	err = withSharedFiles(false, func(configFiles, credentialsFiles []string) (err error) {
-		if name := os.Getenv("AWS_PROFILE"); name != "" && p == nil { // it is not needed, but the SDK would insist that it exists
-			empty, release, err := pipeAsFile([]byte("[profile " + name + "]"))
-			if err != nil {
-				return err
-			}
-			defer release()
-			configFiles = append(configFiles, empty...)
-		}
+	files, err := scanAWSFiles() // readAWSProfile has rejected malformed lines, unless the keys in the environment make them irrelevant
+	if err != nil {
+		return cfg, err
+	}
+	var emptyProfile string
+	if name := os.Getenv("AWS_PROFILE"); name != "" && p == nil { // it is not needed, but the SDK would insist that it exists
+		emptyProfile = "[profile " + name + "]\n"
+	}
+	err = files.withPaths(emptyProfile, func(configFiles, credentialsFiles []string) (err error) {
 		options = append(options, config.WithSharedConfigFiles(configFiles), config.WithSharedCredentialsFiles(credentialsFiles))
 		cfg, err = config.LoadDefaultConfig(ctx, options...)
 		return err
 	})
-	if err == nil {
-		metadata.configure(cfg)
-	}
 	return cfg, err
 }
