@@ -103,7 +103,7 @@ func TestJSONIsReadAsRecords(t *testing.T) {
 		{"two on a line, lines between", "{\"value\":\"a\"} {\"value\":\"b\"}\n\n{\"value\":\"c\"}", `null="a" null="b" null="c"`, ""},
 		{"byte order mark and lines of Windows", "\ufeff{\"value\":\"a\"}\r\n{\"value\":\"b\"}\r\n", `null="a" null="b"`, ""},
 		{"UTF-16 without a mark", utf16Text(`{"value":"ü"}`, false, false), ``, "without a byte order mark"},
-		{"Latin-1", "{\"key\":\"\xfc\",\"value\":\"caf\xe9\",\"headers\":[{\"key\":\"\xe4\",\"value\":\"\xf6\"}]}", "\"\\xfc\"=\"caf\\xe9\"+\xe4:\"\\xf6\"", ""},
+		{"Latin-1", "{\"value\":\"caf\xe9\"}", ``, "save the input as UTF-8"},
 		{"escapes", `{"value":"\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00\ufffd"}`, `null="\"\\/\b\f\n\r\té😀�"`, ""},
 		{"error line of an export", `{"error":{"message":"records were deleted"}}`, ``, "records were deleted"},
 		{"null header", `{"value":"v","headers":[null]}`, ``, "header is null"},

@@ -5,12 +5,11 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -42,8 +41,7 @@ type jsonHeader struct {
 	Encoding    Encoding  `json:"encoding,omitempty"` // of the value
 }
 
-// jsonText is a JSON string whose bytes are kept when it is read: encoding/json would replace those that are not UTF-8,
-// as in a Latin-1 file, by U+FFFD.
+// jsonText is a string that rejects invalid input, which encoding/json would replace with U+FFFD.
 type jsonText string
 
 // UnmarshalJSON implements json.Unmarshaler. The decoder has checked the syntax of b.
@@ -51,40 +49,16 @@ func (t *jsonText) UnmarshalJSON(b []byte) error {
 	if len(b) < 2 || b[0] != '"' {
 		return fmt.Errorf("%s is not a string", excerpt(string(b)))
 	}
-	text := make([]byte, 0, len(b))
-	for b = b[1 : len(b)-1]; len(b) > 0; {
-		if b[0] != '\\' {
-			text, b = append(text, b[0]), b[1:]
-			continue
-		}
-		if b[1] != 'u' {
-			text, b = append(text, unescaped[b[1]]), b[2:]
-			continue
-		}
-		r := escapedUnit(b)
-		b = b[6:]
-		if utf16.IsSurrogate(r) {
-			if r = utf16.DecodeRune(r, escapedUnit(b)); r == utf8.RuneError {
-				return errors.New(`unpaired surrogate (\ud800 to \udfff): encode the bytes as base64 and set the encoding field`)
-			}
-			b = b[6:]
-		}
-		text = utf8.AppendRune(text, r)
+	const remedy = "encode the bytes as base64 and set the encoding field"
+	if !utf8.Valid(b) {
+		return errors.New("a string is not UTF-8: save the input as UTF-8, or " + remedy)
+	}
+	text, err := jsontext.AppendUnquote(nil, b)
+	if err != nil {
+		return errors.New(`unpaired surrogate (\ud800 to \udfff): ` + remedy)
 	}
 	*t = jsonText(text)
 	return nil
-}
-
-// unescaped maps the character after a backslash to the byte that it represents.
-var unescaped = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
-
-// escapedUnit reads the \uXXXX that b begins with; 0 if it begins with something else.
-func escapedUnit(b []byte) rune {
-	if len(b) < 6 || b[0] != '\\' || b[1] != 'u' {
-		return 0
-	}
-	unit, _ := strconv.ParseUint(string(b[2:6]), 16, 16)
-	return rune(unit)
 }
 
 // Encoding is a way to write bytes as text.
