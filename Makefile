@@ -96,12 +96,12 @@ publish: ## Tag the pushed images of ARCHES='amd64 arm64' as the release, and pu
 	deploy/publish.sh release $(or $(ARCHES),amd64 arm64)
 
 .PHONY: site
-site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 20; SITE_BASE=/path)
+site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 26; SITE_BASE=/path)
 	@rm -rf bin/site-tools/.vitepress && cp -R docs/site bin/site-tools/.vitepress
 	@SITE_BASE='$(SITE_BASE)' STREAMBUS_BIN='$(or $(STREAMBUS_BIN),$(BIN))' node bin/site-tools/.vitepress/build.js
 
 bin/site-tools/node_modules/.package-lock.json: docs/site/package.json docs/site/package-lock.json docs/site/.npmrc
-	@command -v npm >/dev/null || { echo 'make site needs Node.js 20 or later, with npm' >&2; exit 1; }
+	@command -v npm >/dev/null || { echo 'make site needs Node.js 26 or later, with npm' >&2; exit 1; }
 	@mkdir -p bin/site-tools && cp $^ bin/site-tools
 	cd bin/site-tools && npm ci
 

@@ -84,16 +84,15 @@ func (s *companyServices) modify(t *testing.T, entries ...string) {
 }
 
 func (s *companyServices) startProvider(t *testing.T, redirectURL string) {
-	folders := strings.Split(strings.TrimSpace(string(runClient(t, "", "bash", "-c", `source drivers/cache.sh; echo "$(browser_folder)"; node_folder`))), "\n")
-	modules := filepath.Join(folders[0], "node_modules")
+	folder := strings.TrimSpace(string(runClient(t, "", "bash", "-c", "source drivers/cache.sh; browser_folder")))
+	modules := filepath.Join(folder, "node_modules")
 	if _, err := os.Stat(filepath.Join(modules, "oidc-provider")); err != nil {
 		leaveOut(t, "oidc-provider is not installed: run compat-tests/setup.sh")
 	}
-	nodes, _ := filepath.Glob(filepath.Join(folders[1], "node_modules/node-*/bin/node")) // newer than Debian's
 	addr := freePorts(t, 1)[0]
 	host := "localhost:" + portOf(addr) // another site than the console's, as far as cookies are concerned
 	s.issuer = "http://" + host
-	cmd := exec.Command(append(nodes, "node")[0], "drivers/browser/provider.js", host, redirectURL, s.write(t, "accounts", `{"alice":["billing"]}`))
+	cmd := exec.Command("node", "drivers/browser/provider.js", host, redirectURL, s.write(t, "accounts", `{"alice":["billing"]}`))
 	cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
 	startService(t, addr, cmd)
 }

@@ -33,7 +33,7 @@ func fetchJars(pomFile string, mavenFlags ...string) (string, error) {
 	if _, err := os.Stat(done); err == nil {
 		return dir, nil
 	}
-	mvn := exec.Command("mvn", "-q", "-B", "-f", pomFile, "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	mvn := exec.Command("mvn", "-q", "-B", "-f", pomFile, "validate", "dependency:copy-dependencies", "-DoutputDirectory="+dir)
 	mvn.Args = append(mvn.Args, mavenFlags...)
 	if out, err := mvn.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("fetching Apache Kafka's jars: %w\n%s", err, out)
@@ -67,6 +67,7 @@ func javaArgs(t testing.TB, heap, class string, args ...string) []string {
 	}
 	command := []string{
 		"java", "-Xmx" + heap, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto",
+		"--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow", // otherwise the codecs cause warnings in a tool's output
 		"-Dlog4j2.configurationFile=" + logging, "-Dorg.apache.kafka.disallowed.login.modules=",
 		"-Djava.io.tmpdir=" + t.TempDir(), "-cp", filepath.Join(dir, "*"), class,
 	}

@@ -22,8 +22,8 @@ const (
 )
 
 var registryClients = []registryClient{
-	{"confluent-kafka-python", "python", "confluent-kafka (Python)", "2.16.1", "AVRO JSON PROTOBUF", nil},
-	{"confluent-kafka-python-avro", "python", "confluent-kafka's `AvroProducer` and `AvroConsumer` (Python)", "2.16.1", "AVRO", map[string]string{"Avro bytes": addsLength}},
+	{"confluent-kafka-python", "python", "confluent-kafka (Python)", "2.17.0", "AVRO JSON PROTOBUF", nil},
+	{"confluent-kafka-python-avro", "python", "confluent-kafka's `AvroProducer` and `AvroConsumer` (Python)", "2.17.0", "AVRO", map[string]string{"Avro bytes": addsLength}},
 	{"python-schema-registry-client", "python", "python-schema-registry-client (Python)", "2.6.1", "AVRO JSON", map[string]string{
 		"Avro bytes": addsLength, "Avro union": "its parser needs an object",
 	}},
@@ -33,8 +33,8 @@ var registryClients = []registryClient{
 		"Avro string": needsName, "Avro bytes": needsName, "Avro array": needsName, "Avro map": needsName, "Avro union": needsName,
 		"Protobuf first message": omitsIndexes, "Protobuf second message": omitsIndexes, "Protobuf nested message": omitsIndexes,
 	}},
-	{"confluent-kafka-go", "go", "github.com/confluentinc/confluent-kafka-go (Go)", "2.14.1", "AVRO JSON PROTOBUF", nil},
-	{"spring-cloud-stream", "java", "Spring Cloud Stream's `ConfluentSchemaRegistryClient`, with Apache Avro (Java)", "4.2.0", "AVRO", map[string]string{"Avro bytes": addsLength}},
+	{"confluent-kafka-go", "go", "github.com/confluentinc/confluent-kafka-go (Go)", "2.16.1", "AVRO JSON PROTOBUF", nil},
+	{"spring-cloud-stream", "java", "Spring Cloud Stream's `ConfluentSchemaRegistryClient`, with Apache Avro (Java)", "4.3.0", "AVRO", map[string]string{"Avro bytes": addsLength}},
 }
 
 var formatNames = map[string]string{"AVRO": "Avro", "JSON": "JSON Schema", "PROTOBUF": "Protobuf"}

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Installs what the tests need beside Go.
+# Installs what the tests need beside the runtimes: Go, and the JDK, Maven, Node.js and Python of drivers/cache.sh. Debian's are too old.
 #
-#   setup.sh gate    for `make test-gate`: kcat, a JDK, Maven, apt's package lists (the tests' real input), strace, systemd, Chromium,
-#                    Kerberos, slapd, Python and Node.js, the newest Java client, confluent-kafka and the Iceberg readers
+#   setup.sh gate    for `make test-gate`: kcat, apt's package lists (the tests' real input), strace, systemd, Chromium,
+#                    Kerberos, slapd, the newest Java client, confluent-kafka and the Iceberg readers
 #   setup.sh [all]   for `make test-all`: also Prometheus, Docker, rpm, XFS, Samba, PostgreSQL, Keycloak, HAProxy, nginx and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
 # Libraries go into the user's cache directory.
@@ -22,8 +22,6 @@ source drivers/registry/folders.sh
 
 missing_tools() {
   command -v kcat >/dev/null || echo kcat
-  javac -version >/dev/null 2>&1 || echo default-jdk-headless # macOS has a javac that only says to install one
-  command -v mvn >/dev/null || echo maven
   command -v curl >/dev/null || echo curl
   command -v jq >/dev/null || echo jq
   command -v ip >/dev/null || echo iproute2
@@ -36,9 +34,6 @@ missing_tools() {
   command -v strace >/dev/null || echo strace
   command -v openssl >/dev/null || echo openssl
   [ -x /sbin/mkfs.ext4 ] || echo e2fsprogs
-  command -v python3 >/dev/null || echo python3
-  can_make_venv || echo python3-venv
-  command -v npm >/dev/null || echo npm
   command -v chromium >/dev/null || echo chromium
   command -v systemd-analyze >/dev/null || echo systemd
   if [ "$tier" = gate ]; then return; fi
@@ -56,10 +51,25 @@ missing_tools() {
   command -v docker-compose >/dev/null || echo docker-compose
 }
 
-# Python's own module is there without ensurepip where Debian's python3-venv is not installed. An environment that was made
-# already needs neither.
-can_make_venv() {
-  python_works || python3 -c 'import ensurepip, venv' 2>/dev/null
+# version_of COMMAND...: the version that a program reports, or nothing if it does not run.
+version_of() {
+  local output
+  output="$("$@" 2>/dev/null)" || return 0
+  if [[ $output =~ [0-9]+(\.[0-9]+)* ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# require NAME VERSION COMMAND...: ends the set-up if the command reports an older version. A missing runtime only leaves its tests out,
+# but an old one would fail them for no visible reason.
+require() {
+  local name="$1" needed="$2" found
+  shift 2
+  found="$(version_of "$@")"
+  if [ -z "$found" ]; then
+    left_out+=("$name $needed ($1 in PATH)")
+  elif [ "$(printf '%s\n' "$needed" "$found" | sort -t. -k1,1n -k2,2n | sed -n 1p)" != "$needed" ]; then
+    echo "setup: the tests need $name $needed or later, but $(command -v "$1") is $found" >&2
+    exit 1
+  fi
 }
 
 # The lists are there if apt knows more than what is installed.
@@ -107,7 +117,7 @@ python_works() {
 }
 
 python_install() {
-  python3 -m venv "$1" &&
+  "python$python_version" -m venv "$1" &&
     "$1/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r drivers/python/requirements.txt &&
     "$1/bin/python" -B -c 'import aiokafka, confluent_kafka, kafka, lz4.frame, snappy, zstandard' &&
     touch "$1/complete"
@@ -115,7 +125,6 @@ python_install() {
 
 node_works() { [ -f "$(node_folder)/complete" ]; }
 
-# The clients need a newer Node.js than Debian has; it comes as a package beside them, and npm runs with what there is.
 node_install() {
   cp drivers/node/package.json drivers/node/package-lock.json "$1" &&
     npm ci --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel=error &&
@@ -129,23 +138,31 @@ browser_install() {
   cp drivers/browser/package.json "$1" && npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel=error && touch "$1/complete"
 }
 
+# fetch_jars POM FOLDER. The validate phase checks the versions of Java and Maven.
+fetch_jars() { mvn -q -B -f "$1" validate dependency:copy-dependencies "-DoutputDirectory=$2"; }
+
+compile_java() { javac --release "$jdk_version" -nowarn "$@"; }
+
 java_works() { [ -f "$(java_folder "$1")/complete" ]; }
 
 java_install() {
   local version="$1" folder="$2"
-  mvn -q -B -f "drivers/java/kafka-clients-$version.xml" dependency:copy-dependencies "-DoutputDirectory=$folder/jars" &&
-    javac -nowarn -proc:none -d "$folder/classes" -cp "$folder/jars/*" \
+  fetch_jars "drivers/java/kafka-clients-$version.xml" "$folder/jars" &&
+    compile_java -d "$folder/classes" -cp "$folder/jars/*" \
       drivers/java/src/*.java "drivers/java/src-$(java_api "$version")"/*.java &&
     jar cf "$folder/jars/driver.jar" -C "$folder/classes" . && rm -r "$folder/classes" &&
     touch "$folder/complete"
 }
 
 # java_archive VERSION keeps what a JVM makes of the classes that a driver loads, so that each of the many starts costs less.
-# It can only be made where the jars will lie. Without it the drivers run as well.
+# It can only be made where the jars will lie, and fits only the build of the JVM that made it. Without it the drivers run as well.
 java_archive() {
-  local folder
+  local folder jvm
   folder="$(java_folder "$1")"
-  if [ ! -f "$folder/complete" ] || [ -f "$folder/driver.jsa" ]; then return; fi
+  if [ ! -f "$folder/complete" ] || ! jvm="$(java --version 2>/dev/null)"; then return; fi
+  if [ -f "$folder/driver.jsa" ] && [ "$jvm" = "$(cat "$folder/driver.jvm" 2>/dev/null)" ]; then return; fi
+  rm -f "$folder/driver.jsa"
+  echo "$jvm" >"$folder/driver.jvm"
   printf '%s\n' '{"id":1,"op":"join","group":"g","topics":["t"],"session_timeout_ms":6000}' '{"id":2,"op":"quit"}' |
     timeout 60 java "${java_flags[@]}" -XX:ArchiveClassesAtExit="$folder/driver.jsa" -cp "$(java_classpath "$folder")" \
       Driver --bootstrap 127.0.0.1:1 --client "kafka-clients-$1" >/dev/null 2>&1 || true
@@ -155,14 +172,14 @@ java_archive() {
 containers_work() { [ -f "$(containers_folder "$1")/complete" ]; }
 
 containers_java() {
-  mvn -q -B -f drivers/containers/java/pom.xml dependency:copy-dependencies "-DoutputDirectory=$1/jars" &&
-    javac -nowarn -d "$1/classes" -cp "$1/jars/*" drivers/containers/java/Containers.java &&
+  fetch_jars drivers/containers/java/pom.xml "$1/jars" &&
+    compile_java -d "$1/classes" -cp "$1/jars/*" drivers/containers/java/Containers.java &&
     jar cf "$1/jars/containers.jar" -C "$1/classes" . && rm -r "$1/classes" &&
     touch "$1/complete"
 }
 
 containers_python() {
-  python3 -m venv "$1" &&
+  "python$python_version" -m venv "$1" &&
     "$1/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r drivers/containers/python/requirements.txt &&
     touch "$1/complete"
 }
@@ -178,12 +195,12 @@ registry_works() { [ -f "$(registry_folder "$1")/complete" ]; }
 registry_install() {
   local language="$1" folder="$2"
   case "$language" in
-    python) python3 -m venv "$folder" &&
+    python) "python$python_version" -m venv "$folder" &&
       "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps --no-compile -r drivers/registry/requirements.txt ;;
     node) cp drivers/registry/package*.json "$folder" && npm ci --prefix "$folder" --ignore-scripts --no-audit --no-fund --loglevel=error ;;
     go) CGO_ENABLED=1 go -C drivers/registry/go build -o "$folder/driver" . ;; # the serializers import librdkafka's binding
-    java) mvn -q -B -f drivers/registry/pom.xml dependency:copy-dependencies "-DoutputDirectory=$folder/jars" &&
-      javac -nowarn -proc:none -d "$folder/classes" -cp "$folder/jars/*" drivers/registry/Driver.java ;;
+    java) fetch_jars drivers/registry/pom.xml "$folder/jars" &&
+      compile_java -d "$folder/classes" -cp "$folder/jars/*" drivers/registry/Driver.java ;;
   esac && touch "$folder/complete"
 }
 
@@ -192,10 +209,10 @@ iceberg_works() { [ -f "$(iceberg_folder "$1")/complete" ]; }
 iceberg_install() {
   local reader="$1" folder="$2"
   case "$reader" in
-    python | engines) python3 -m venv "$folder" &&
+    python | engines) "python$python_version" -m venv "$folder" &&
       "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r "drivers/iceberg/${reader/python/requirements}.txt" ;;
-    *) mvn -q -B -f "drivers/iceberg/$reader.xml" dependency:copy-dependencies "-DoutputDirectory=$folder/jars" &&
-      javac -nowarn -proc:none -d "$folder/classes" -cp "$folder/jars/*" drivers/iceberg/{ReaderDriver,"$(iceberg_class "$reader")"}.java ;;
+    *) fetch_jars "drivers/iceberg/$reader.xml" "$folder/jars" &&
+      compile_java -d "$folder/classes" -cp "$folder/jars/*" drivers/iceberg/{ReaderDriver,"$(iceberg_class "$reader")"}.java ;;
   esac && touch "$folder/complete"
 }
 
@@ -205,7 +222,7 @@ greetings_work() { [ -f "$(greetings_folder "$1")/complete" ]; }
 greetings_install() {
   local language="$1" folder="$2"
   case "$language" in
-    python) python3 -m venv "$folder" && "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: -r "$greetings/requirements.txt" ;;
+    python) "python$python_version" -m venv "$folder" && "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: -r "$greetings/requirements.txt" ;;
     node) cp "$greetings/package.json" "$folder" && npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --loglevel=error ;;
     java) cp "$greetings/pom.xml" "$greetings/Greetings.java" "$folder" &&
       mvn -q -B -f "$folder/pom.xml" "-Dprotos=$(realpath "$protos")" compile dependency:copy-dependencies "-DoutputDirectory=$folder/jars" ;;
@@ -227,6 +244,12 @@ have() {
   quietly "$what" "$@" && "${check[@]}" || left_out+=("$what")
 }
 
+require Java "$jdk_version" java --version
+require JDK "$jdk_version" javac --version
+require Maven "$maven_version" mvn --version
+require Node.js "$node_version" node --version
+require Python "$python_version" "python$python_version" --version
+
 missing=($(missing_tools))
 lists=yes
 if command -v apt-get >/dev/null; then has_lists || lists=no; fi
@@ -235,12 +258,12 @@ if [ ${#missing[@]} -gt 0 ] || [ "$lists" = no ]; then
     apt_install "${missing[@]}" || echo "setup: apt-get failed"
   fi
 fi
-left_out=($(missing_tools))
+left_out+=($(missing_tools))
 
 if [ "$tier" = gate ]; then java_versions="${java_versions%% *}"; fi
 have "the Python clients" python_works -- into "$(python_folder)" python_install
 have "axe-core and oidc-provider" browser_works -- into "$(browser_folder)" browser_install
-have "Node.js and the JavaScript clients" node_works -- into "$(node_folder)" node_install
+have "the JavaScript clients" node_works -- into "$(node_folder)" node_install
 for version in $java_versions; do
   have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
   java_archive "$version"

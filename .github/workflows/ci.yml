@@ -34,6 +34,8 @@ jobs:
         with:
           go-version: "1.27.x"
           check-latest: true
+      - &setup-runtimes
+        uses: ./.github/actions/runtimes
       # Root installs the clients.
       - run: sudo env "PATH=$PATH" CI=true make ${{ matrix.stage }}
 
@@ -86,6 +88,7 @@ jobs:
     steps:
       - *checkout
       - *setup-go
+      - *setup-runtimes
       - uses: mamba-org/setup-micromamba@v2 # for the Kubernetes tests
         with:
           init-shell: none
@@ -98,6 +101,7 @@ jobs:
     steps:
       - *checkout
       - *setup-go
+      - *setup-runtimes
       - run: sudo env "PATH=$PATH" CI=true make nightly
 
   release:

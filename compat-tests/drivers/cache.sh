@@ -1,16 +1,23 @@
 # Where the drivers' runtimes and libraries lie, sourced by ../setup.sh and by */run. Nothing here starts a process that
 # takes long: `run` is on the path of every driver's start.
 #
-# A folder has the checksum of the files that say what belongs into it in its name, so a changed version is a new folder.
+# A folder has the checksum of the files that say what belongs into it in its name, and of the runtimes' versions,
+# so a changed version is a new folder.
 
 cache_root="${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/streambus-compat"
 drivers="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
+
+# The runtimes that setup.sh requires. Python is exact, because wheels are built for one version; the others may be newer.
+jdk_version=25
+maven_version=3.10
+node_version=26
+python_version="$(<"$drivers/../../.python-version")" # lz4 and pyiceberg have no wheels for 3.15
 
 # cached NAME FILE...: the folder of that name for these files.
 cached() {
   local name="$1"
   shift
-  printf '%s/%s-%s\n' "$cache_root" "$name" "$(cat "$@" | cksum | cut -d' ' -f1)"
+  printf '%s/%s-%s\n' "$cache_root" "$name" "$(cat - "$@" <<<"$jdk_version $node_version $python_version" | cksum | cut -d' ' -f1)"
 }
 
 python_folder() { cached python "$drivers/python/requirements.txt"; }
@@ -32,6 +39,8 @@ greetings_folder() {
 # The versions of kafka-clients that are driven, and the sources that know the calls of each.
 java_versions="4.4.0 3.9.1 2.8.2 1.1.1"
 java_flags=(-Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xshare:auto -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
+# The codecs use JNI and Unsafe. The JVM's own warnings go to standard output by default, where they would break the drivers' protocol.
+java_flags+=(--enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow -Xlog:disable -Xlog:all=warning:stderr)
 java_classpath() { local IFS=: jars=("$1"/jars/*.jar); echo "${jars[*]}"; } # one by one: the JVM's archive wants it so
 java_api() { case "$1" in 1.*) echo old ;; *) echo new ;; esac; }
 

@@ -2,9 +2,13 @@
 <!-- An earlier release of Apache Kafka, as the source of imports and links. Select it with -Dkafka.version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>io.streambus</groupId>
+  <parent>
+    <groupId>io.streambus</groupId>
+    <artifactId>compat-parent</artifactId>
+    <version>1</version>
+    <relativePath>parent.xml</relativePath>
+  </parent>
   <artifactId>compat-tests-kafka-release</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
@@ -26,7 +30,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>1.7.36</version> <!-- must match the slf4j-api of these releases -->
     </dependency>
   </dependencies>
 </project>

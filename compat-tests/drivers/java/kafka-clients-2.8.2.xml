@@ -1,10 +1,14 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What the driver of kafka-clients 2.8.2 runs with. Only dependency:copy-dependencies is used. -->
+<!-- What the driver of kafka-clients 2.8.2 runs with. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>io.streambus</groupId>
+  <parent>
+    <groupId>io.streambus</groupId>
+    <artifactId>compat-parent</artifactId>
+    <version>1</version>
+    <relativePath>../../java/parent.xml</relativePath>
+  </parent>
   <artifactId>compat-driver</artifactId>
-  <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
@@ -14,8 +18,13 @@
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>2.0.20</version>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

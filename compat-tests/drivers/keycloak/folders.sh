@@ -7,7 +7,7 @@ keycloak_works() { [ -f "$(keycloak_folder)/complete" ]; }
 
 # keycloak_install FOLDER also runs Keycloak's build step, which each start would otherwise repeat.
 keycloak_install() {
-  mvn -q -B -f "$drivers/keycloak/pom.xml" dependency:copy-dependencies "-DoutputDirectory=$1" &&
+  fetch_jars "$drivers/keycloak/pom.xml" "$1" &&
     tar -xzf "$1"/keycloak-*.tar.gz -C "$1" --strip-components=1 && rm "$1"/keycloak-*.tar.gz &&
     "$1/bin/kc.sh" build --db=dev-file &&
     touch "$1/complete"

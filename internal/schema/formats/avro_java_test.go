@@ -25,9 +25,9 @@ func avroJars(t *testing.T) string {
 	if _, err := os.Stat(complete); err == nil {
 		return dir
 	}
-	mvn := exec.Command("mvn", "-q", "-B", "-f", "testdata/pom.xml", "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	mvn := exec.Command("mvn", "-q", "-B", "-f", "testdata/pom.xml", "validate", "dependency:copy-dependencies", "-DoutputDirectory="+dir)
 	if out, err := mvn.CombinedOutput(); err != nil {
-		t.Fatalf("fetching Apache Avro (make setup installs Maven and a JDK): %v\n%s", err, out)
+		t.Fatalf("fetching Apache Avro (compat-tests/README.md lists the required JDK and Maven): %v\n%s", err, out)
 	}
 	if err := os.WriteFile(complete, nil, 0o644); err != nil {
 		t.Fatal(err)

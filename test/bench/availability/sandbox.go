@@ -21,12 +21,16 @@ const priorityBoost = 10
 // requiredTools maps programs to their Debian packages.
 var requiredTools = map[string]string{
 	"unshare": "util-linux", "nsenter": "util-linux", "mount": "mount", "nice": "coreutils", "ip": "iproute2", "mkfs.ext4": "e2fsprogs",
-	"javac": "default-jdk-headless", "mvn": "maven",
 }
 
 func checkRequirements() error {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		return errors.New("network namespaces and loop devices require Linux and root")
+	}
+	for _, tool := range []string{"javac", "mvn"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			return fmt.Errorf("install JDK 25 and Maven 3.10: %w", err)
+		}
 	}
 	var missing []string
 	for tool, pkg := range requiredTools {
