@@ -7,19 +7,11 @@ SHELL := /bin/bash
 
 BIN      := $(CURDIR)/bin/streambus
 FUZZTIME ?= 10s
-BENCH    ?= .
-ROWS     ?=
-SYSTEMS  ?= streambus,kafka
-PAIRS    ?= 5
-SIZE     ?= 2000000000
-OUT      ?= bin/benchmarks.md
 ARGS     ?=
 SEED     ?= 0
 N        ?= 50
-NODES    ?= 10,100
 COUNT    ?= 2000
 SIMARGS  ?=
-ARCH     ?= $(shell go env GOARCH)
 # VERSION is the release as packages write it: the tilde sorts a pre-release before its release. A new commit only relinks the binary.
 VERSION  ?= $(subst -,~,$(shell cat cmd/streambus/VERSION))
 RELEASE   = $(subst ~,-,$(VERSION))
@@ -46,54 +38,19 @@ help: ## List the targets
 	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | grep -vE '^($(EVERYDAY)):' | sort | $(DESCRIBE)
 	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat, kubernetes-test), DEBUG=1 (build)"
 
+include deploy/release.mk test/bench/bench.mk
+
 .PHONY: run
 run: build ## Build (a few minutes the first time) and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C stops it)
 	@exec '$(BIN)' serve $(ARGS)
-
-.PHONY: image
-image: ## Build the image streambus/streambus, a drop-in replacement for Kafka's (needs Docker and a Debian host)
-	@STAMP='$(STAMP)' docker/rootfs.sh
-	@docker build -t streambus/streambus -t 'streambus/streambus:$(RELEASE)' docker
 
 .PHONY: operator-build
 operator-build: ## Build bin/streambus-operator, the Kubernetes operator
 	@GOGC=$(TOOL_GOGC) go -C deploy/operator build -o '$(CURDIR)/bin/streambus-operator' .
 
-.PHONY: operator-image
-operator-image: ## Build the image streambus/streambus-operator (needs Docker)
-	@GOOS=linux GOARCH=$(ARCH) go -C deploy/operator build -ldflags='-s -w' -o '$(CURDIR)/bin/operator-image/streambus-operator' .
-	@docker build --platform linux/$(ARCH) -f deploy/operator/Dockerfile -t streambus/streambus-operator -t 'streambus/streambus-operator:$(RELEASE)' bin/operator-image
-
-.PHONY: deb rpm
-deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
-rpm: ## Build bin/streambus_VERSION_ARCH.rpm (same variables as deb)
-deb rpm: bin/completion.bash
-	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w $(STAMP)' -o bin/$@/streambus ./cmd/streambus
-	@deploy/packages/build.sh $@ '$(VERSION)' '$(ARCH)' bin/$@/streambus $< bin
-
-bin/completion.bash: build
-	@'$(BIN)' completion bash >$@
-
 # Tools run at a pinned version and stay out of go.mod, which programs that embed StreamBus inherit.
-GORELEASER  ?= go run github.com/goreleaser/goreleaser/v2@v2.20.7
 ACTIONLINT  ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
-
-.PHONY: release-snapshot
-release-snapshot: bin/completion.bash ## Build the archives, packages and checksums of a release into bin/dist, without publishing
-	$(GORELEASER) release --clean --snapshot
-
-.PHONY: release
-release: bin/completion.bash ## Build the tagged commit and upload it as a draft release (needs GITHUB_TOKEN)
-	$(GORELEASER) release --clean
-
-.PHONY: publish-images
-publish-images: image operator-image ## Push the images of this machine's architecture to REGISTRY=host/namespace
-	deploy/publish.sh images '$(ARCH)'
-
-.PHONY: publish
-publish: ## Tag the pushed images of ARCHES='amd64 arm64' as the release, and push the Helm chart to REGISTRY
-	deploy/publish.sh release $(or $(ARCHES),amd64 arm64)
 
 .PHONY: site
 site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 26; SITE_BASE=/path)
@@ -121,20 +78,24 @@ CHECK_TEST := go test -timeout=60m
 
 # The manual shows these packages. All other Go names may change.
 PUBLIC  := embedded embedded/streambustest admin/api/streambus/v1
-APIDIFF ?= go run golang.org/x/exp/cmd/apidiff@v0.0.0-20260813180055-c1d0aacb2297
+APIDIFF ?= go run golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
+API_BASELINE := bin/api/$(API_RELEASE)
 
 # apidiff succeeds even if it reports changes.
 .PHONY: api-check
-api-check: ## Fail if a public Go package is incompatible with the last release
+api-check: $(API_BASELINE) ## Fail if a public Go package is incompatible with the last release (needs its commit)
 	@for p in $(PUBLIC); do \
-	  changes="$$($(APIDIFF) -incompatible test/api/$(API_RELEASE)/$${p##*/} ./$$p)"; \
-	  [ -z "$$changes" ] || { echo "$$p: $$changes" >&2; exit 1; }; \
+	  changes="$$($(APIDIFF) -incompatible $</$${p##*/} ./$$p)"; \
+	  [ -z "$$changes" ] || { echo "$$p is incompatible with $(API_RELEASE):"; echo "$$changes"; exit 1; } >&2; \
 	done
 
-.PHONY: api-baseline
-api-baseline: ## Record the public Go packages of API_RELEASE for api-check (needs that commit)
-	dir="$$(mktemp -d)"; trap 'rm -rf "$$dir"' EXIT; git archive $(API_RELEASE) | tar -xC "$$dir"; mkdir -p test/api/$(API_RELEASE); \
-	  for p in $(PUBLIC); do (cd "$$dir" && $(APIDIFF) -w '$(CURDIR)'/test/api/$(API_RELEASE)/$${p##*/} ./$$p); done
+# The upgrade tests compile the same commit with the same flags, so both share the build cache.
+$(API_BASELINE): Makefile
+	@git cat-file -e '$(API_RELEASE)^{commit}' 2>/dev/null || \
+	  { echo 'make api-check needs commit $(API_RELEASE), the last release: fetch the whole history (git fetch --unshallow)' >&2; exit 1; }
+	@source="$$(mktemp -d)"; trap 'rm -rf "$$source"' EXIT; git archive $(API_RELEASE) | tar -xC "$$source"; mkdir "$$source/baseline"; \
+	  for p in $(PUBLIC); do (cd "$$source" && $(APIDIFF) -w baseline/$${p##*/} ./$$p); done; \
+	  rm -rf $@; mkdir -p $(@D); mv "$$source/baseline" $@
 
 .PHONY: cluster
 cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C stops them)
@@ -172,10 +133,12 @@ bin/gotestsum:
 	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-CONCURRENT = ./admin ./admin/api/... ./admin/internal/... ./admin/proxy ./admin/rest ./admin/rpc ./admin/schemas ./admin/ui \
-  ./objstore/backup ./broker/... ./controller ./controller/quorum ./objstore/diskless/... ./embedded/... ./internal/system/env/... ./internal/system/resources/... ./internal/testing/testwait ./internal/concurrency/coalesce \
-  ./migration/link/... ./log/... ./node/... ./objstore ./partition ./partition/interbroker ./admin/registry/internal/rest ./security/audit ./security/certs \
-  ./security/jwks ./security/kerberos/... ./security/nodes ./coordinator ./coordinator/shares/persister ./admin/telemetry/... ./objstore/tier/remotelog ./coordinator/txns/markerchannel $(CONCURRENT_ICEBERG)
+CONCURRENT = ./admin ./admin/api/... ./admin/internal/... ./admin/proxy ./admin/registry/internal/rest ./admin/rest ./admin/rpc \
+  ./admin/schemas ./admin/telemetry/... ./admin/ui ./broker/... ./controller ./controller/quorum \
+  ./coordinator ./coordinator/shares/persister ./coordinator/txns/markerchannel ./embedded/... \
+  ./internal/concurrency/coalesce ./internal/disk/diskspace ./internal/system/env ./internal/system/resources ./internal/testing/testwait \
+  ./log/... ./migration/link/... ./node/... ./objstore ./objstore/backup ./objstore/diskless/... ./objstore/tier/remotelog $(CONCURRENT_ICEBERG) \
+  ./partition ./partition/interbroker ./security/audit ./security/certs ./security/jwks ./security/kerberos ./security/nodes
 # Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
 CONCURRENT_ICEBERG = ./objstore/iceberg ./objstore/iceberg/internal/table/...
 
@@ -358,63 +321,6 @@ tool-diff: build ## Run COUNT generated command lines, starting at SEED, through
 sim-bugs: ## Inject known bugs and check that the simulation detects each (RUN=regexp)
 	go test -tags=plantedbugs ./test/sim ./test/sim/internal/modeltest ./objstore/tier ./controller/quorum -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
 
-.PHONY: bench
-bench: build ## Benchmark against Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
-	@go build -o bin/ ./test/bench/bucket ./test/bench/compare
-	@exec bin/compare -targets -streambus='$(BIN)' -bucket='$(CURDIR)/bin/bucket' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
-
-.PHONY: bench-headline
-bench-headline: RESULTS := bin/results/headline/$(shell date +%Y%m%d-%H%M%S)
-bench-headline: ## Measure the README's table, and rewrite it unless LOADS or ARGS is set (idle Linux, root; ROUNDS=3, BEFORE=binary, NOISE=1, LOADS=stream, RESULTS=dir)
-	@rm -f '$(BIN)' && $(MAKE) --no-print-directory build # a binary that was just built has more resident pages, as after `make run`
-	@go build -o bin/ ./test/bench/compare ./test/bench/availability
-	@exec bin/compare -headline='$(or $(LOADS),default)' -streambus='$(BIN)' -before='$(BEFORE)' -results='$(RESULTS)' -disk=cloud \
-	  -rounds=$(or $(ROUNDS),3) -duration=30s $(if $(NOISE),-noise) $(ARGS)
-	@$(if $(LOADS)$(ARGS),,bin/compare -publish=. -results='$(RESULTS)')
-
-.PHONY: bench-growth
-bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)
-	@go build -o bin/ ./test/bench/compare
-	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
-
-.PHONY: bench-ageing
-bench-ageing: build ## Compare the disk costs of writes, replays, rebuilds and deletions on aged ext4 and XFS (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, ARGS=-cloud)
-	@go build -o bin/ ./test/bench/ageing
-	@exec bin/ageing -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' $(ARGS)
-
-.PHONY: bench-size
-bench-size: ## Print the storage engine's costs with 80 GB to 8 TB of computed records (GB=80,800, ROWS=regexp, ARGS=-log.size.unsorted)
-	go test -run='^$$' -bench='^BenchmarkSize$$' -benchtime=1x -timeout=0 ./log -log.size='$(or $(GB),80,800,8000)' -log.size.rows='$(ROWS)' $(ARGS)
-
-.PHONY: bench-transfers
-bench-transfers: build ## Measure seeks, replays, backups and restores on MinIO at 50 ms (ROWS=regexp, ARGS='-scale=0.1 -minio=PATH')
-	@go build -o bin/ ./test/bench/compare
-	@exec bin/compare -transfers='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
-
-.PHONY: bench-diskless
-bench-diskless: build ## Compare diskless and ordinary topics on three nodes with MinIO (ROWS=regexp, ARGS='-batch=64 -minio=PATH')
-	@go build -o bin/ ./test/bench/compare
-	@exec bin/compare -diskless='$(or $(ROWS),ordinary|tiered|direct|gateway)' -warm-up=14s -duration=20s -streambus='$(BIN)' $(ARGS)
-
-.PHONY: bench-cluster
-bench-cluster: build ## Put 10 and 100 nodes through faults and operations, verify their records, and print the costs per node (NODES=10,100)
-	@go build -o bin/ ./test/bench/compare
-	@exec bin/compare -nodes='$(NODES)' -streambus='$(BIN)' $(ARGS)
-
-.PHONY: bench-targets
-bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
-	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .
-
-.PHONY: bench-locks
-bench-locks: ## Print the locks that produce and fetch requests contend for at GOMAXPROCS=16; keeps the profile in bin/mutex.pprof
-	@mkdir -p bin
-	GOMAXPROCS=16 go test -run='^$$' -bench=BenchmarkLocks -benchtime=20000x -o bin/embedded.test -mutexprofile=bin/mutex.pprof ./embedded
-	go tool pprof -top -nodecount=40 -sample_index=contentions -ignore='kgo\.' -show='streambus/streambus/' bin/mutex.pprof
-
-.PHONY: bench-go
-bench-go: ## Run the Go microbenchmarks (BENCH=regexp)
-	go test -run='^$$' -bench='$(BENCH)' -benchmem ./...
-
 .PHONY: compat
 compat: build setup ## Run only the client compatibility tests, verbosely (RUN=regexp)
 	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
@@ -431,16 +337,6 @@ shots: build setup ## Write screenshots of the console's pages, healthy and with
 compat-full: build ## Run the client compatibility tests and franz-go's own suite at full size
 	@COMPAT_FULL=1 compat-tests/setup.sh all
 	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
-
-.PHONY: failover
-failover: build setup ## Measure failover of three nodes, each fault thirty times, and print the table
-	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
-
-.PHONY: availability
-availability: OUT = bin/availability.md
-availability: build ## Compare outages and lost records with Apache Kafka's under faults (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, OUT=file)
-	@go build -o bin/ ./test/bench/availability
-	@exec bin/availability -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' -out='$(OUT)' $(ARGS)
 
 .PHONY: rehearse
 rehearse: build ## Rehearse disaster recovery from the loss of a disk, all disks, the metadata, a region or a topic (WHAT=raft, TIMES=30)
