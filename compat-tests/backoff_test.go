@@ -77,7 +77,7 @@ func TestClosingShareConsumerReleasesRecords(t *testing.T) {
 // TestRecordsInBackoffSurviveUpgradeAndRollback has each release load the state that the other has stored.
 func TestRecordsInBackoffSurviveUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	withEachReleaseOfLevel(t, 5, recordsInBackoffSurviveUpgradeAndRollback)
+	withEachReleaseSince(t, "0.4.0", recordsInBackoffSurviveUpgradeAndRollback)
 }
 
 func recordsInBackoffSurviveUpgradeAndRollback(t *testing.T, r earlierRelease) {

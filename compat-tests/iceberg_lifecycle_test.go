@@ -62,7 +62,7 @@ const icebergLevel = 5
 // TestIcebergTablesOfEarlierReleasesContinue upgrades and rolls back a broker.
 func TestIcebergTablesOfEarlierReleasesContinue(t *testing.T) {
 	parallel(t)
-	withEachReleaseOfLevel(t, icebergLevel, icebergTablesContinue)
+	withEachReleaseSince(t, "0.4.0", icebergTablesContinue)
 }
 
 func icebergTablesContinue(t *testing.T, r earlierRelease) {

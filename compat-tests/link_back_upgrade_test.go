@@ -9,11 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestReturnOfEarlierReleaseIsFinished interrupts `link back` of release 0.8.0, and repeats it after an upgrade, and after a rollback.
+// TestReturnOfEarlierReleaseIsFinished interrupts `link back` of an earlier release, and repeats it after an upgrade, and after a rollback.
 func TestReturnOfEarlierReleaseIsFinished(t *testing.T) {
-	notKafka(t)
+	withEachReleaseSince(t, "0.8.0", returnOfEarlierReleaseIsFinished)
+}
+
+func returnOfEarlierReleaseIsFinished(t *testing.T, r earlierRelease) {
 	const records = 20_000
-	earlier := programOf(t, "0.8.0")
+	earlier := programOf(t, r.name)
 	source, b := startBroker(t), newBroker(t)
 	b.program = earlier
 	b.start()
@@ -42,16 +45,19 @@ func TestReturnOfEarlierReleaseIsFinished(t *testing.T) {
 	b.program = program
 	b.start()
 	t.Log(mustAt(t, b, "link back old"))
-	next := 0
-	for record := range committed(t, source, "orders", 1) {
-		if string(record.Value) != fmt.Sprint(next) {
-			t.Fatalf("record %d of the source is %s", next, record.Value)
+	wantEachRecordOnce := func() {
+		next := 0
+		for record := range committed(t, source, "orders", 1) {
+			if string(record.Value) != fmt.Sprint(next) {
+				t.Fatalf("record %d of the source is %s", next, record.Value)
+			}
+			next++
 		}
-		next++
+		if next != records {
+			t.Errorf("the source has %d of %d records", next, records)
+		}
 	}
-	if next != records {
-		t.Errorf("the source has %d of %d records", next, records)
-	}
+	wantEachRecordOnce()
 	awaitCommit(t, openClient(t, source), "early", "orders", 5)
 	awaitCommit(t, openClient(t, source), "late", "orders", records-5)
 
@@ -59,8 +65,10 @@ func TestReturnOfEarlierReleaseIsFinished(t *testing.T) {
 	b.stop()
 	b.program = earlier
 	b.start()
-	out, err := commandAt(b, "link back old")
-	if err == nil || !strings.Contains(out, "the source has lost records") {
+	if r.name != "0.8.0" {
+		mustAt(t, b, "link back old")
+	} else if out, err := commandAt(b, "link back old"); err == nil || !strings.Contains(out, "the source has lost records") {
 		t.Errorf("release 0.8.0 does not object to a copy that it cannot continue: %v: %s", err, out)
 	}
+	wantEachRecordOnce()
 }

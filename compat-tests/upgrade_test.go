@@ -54,14 +54,18 @@ func testedReleases() []earlierRelease {
 
 // withEachRelease runs a test for each tested release.
 func withEachRelease(t *testing.T, test func(*testing.T, earlierRelease)) {
-	withEachReleaseOfLevel(t, 0, test)
+	withEachReleaseSince(t, releases[0].name, test)
 }
 
-// withEachReleaseOfLevel is withEachRelease for a feature that only the releases with at least this streambus.version have.
-func withEachReleaseOfLevel(t *testing.T, level int, test func(*testing.T, earlierRelease)) {
+// withEachReleaseSince is withEachRelease for a feature that the named release has introduced.
+func withEachReleaseSince(t *testing.T, name string, test func(*testing.T, earlierRelease)) {
 	notKafka(t)
+	first := slices.IndexFunc(releases, func(r earlierRelease) bool { return r.name == name })
+	if first < 0 {
+		t.Fatalf("release %s is unknown", name)
+	}
 	for _, r := range testedReleases() {
-		if r.level < level {
+		if !slices.Contains(releases[first:], r) {
 			continue
 		}
 		t.Run(r.name, func(t *testing.T) {

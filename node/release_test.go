@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore/backup"
 )
@@ -43,6 +44,8 @@ var releaseFixtures = []releaseFixture{
 	{"0.7.0", "89521f48", 8, []string{"plain", "tiered", "diskless"}},
 	// The index has parity, and the store has the state of the backup's sweep.
 	{"0.8.0", "5a60110d", 8, []string{"plain", "tiered", "diskless"}},
+	// The backup's summaries say that cleanup was held for their rounds.
+	{"0.9.0", "113e97db", 8, []string{"plain", "tiered", "diskless"}},
 }
 
 // keepOffsets keeps the fixtures' committed offset from expiring.
@@ -119,6 +122,47 @@ func TestClusterThatHasGoneBackInEarlierReleaseStaysReadOnly(t *testing.T) {
 	})
 }
 
+// Release 0.9.0 wrote both directories: it copied a and b by a link, received c and d after the switch, and copied these to the source with
+// `link back --copy`. Only the topic __streambus_link_back records that the source has them.
+func TestCopyToSourceOfEarlierReleaseContinues(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) { // the link has stored the source's address, which is free on the bubble's network
+		sourceDisk, disk := env.NewMem(), env.NewMem()
+		err := errors.Join(unpack(sourceDisk, "testdata/link-source-113e97db.tar.gz"), unpack(disk, "testdata/link-113e97db.tar.gz"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		source := startNode(t, sourceDisk, "listeners=PLAINTEXT://127.0.0.1:23552")
+		produce(t, client(t, startNode(t, disk)), "plain", "e")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		consumer := client(t, source, kgo.ConsumeTopics("plain"))
+		got := ""
+		for !strings.Contains(got, "e") && ctx.Err() == nil {
+			consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got += string(r.Value) })
+		}
+		if got != "abcde" {
+			t.Errorf("the source has %q", got)
+		}
+	})
+}
+
+// Release 0.9.0 wrote the fixture, which is the only voter's. Broker 2 had acknowledged records with acks=1 when both nodes were killed.
+func TestClaimOfEarlierReleaseIsKept(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		disk := env.NewMem()
+		if err := unpack(disk, "testdata/claims-113e97db.tar.gz"); err != nil {
+			t.Fatal(err)
+		}
+		image := startNode(t, disk).quorum.Image()
+		topic, ok := image.Topic("plain")
+		if !ok || !(controller.AckClaims{Image: image}).Has(kafkaproto.TopicPartition{Topic: topic.ID}, 2) {
+			t.Error("broker 2 has no claim of the partition")
+		}
+	})
+}
+
 func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 	withEachFixture(t, func(b *backupTest, f releaseFixture) {
 		disk := env.NewMem()
@@ -154,6 +198,15 @@ func TestTrailersAndParityOfEarlierReleaseOpen(t *testing.T) {
 		logs = append(logs, fixtureLog{"small", int32(partition), start, 8000})
 	}
 	expectLogsOfArchive(t, "files-5a60110d", []string{"0000000003.sorted.erased", "0000000005.sorted", "0000000007.sorted"}, logs)
+}
+
+// Release 0.9.0 wrote the fixture in the same way. Its trailers also have a copy of the table.
+func TestTrailersWithTablesOfEarlierReleaseOpen(t *testing.T) {
+	var logs []fixtureLog
+	for partition, start := range []int64{0, 100, 0, 0} {
+		logs = append(logs, fixtureLog{"small", int32(partition), start, 8000})
+	}
+	expectLogsOfArchive(t, "files-113e97db", []string{"0000000003.sorted.erased", "0000000006.sorted", "0000000012.sorted"}, logs)
 }
 
 // fixtureLog is a partition that ends at offset 256. Each batch has one record, whose value is the log's name and the offset, padded with dots.

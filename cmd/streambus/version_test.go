@@ -102,7 +102,7 @@ func TestEveryEarlierReleaseIsChecked(t *testing.T) {
 	for _, row := range rows {
 		expectInFile(t, "compat-tests/upgrade_test.go", fmt.Sprintf("{%q, %q,", row[1], row[2]))
 	}
-	newest := rows[0][2]
-	expectInFile(t, "Makefile", "\nAPI_RELEASE := "+newest+"\n")
-	expectInFile(t, "test/api/"+newest+"/embedded")
+	newest := rows[0]
+	expectInFile(t, "Makefile", "\nAPI_RELEASE := "+newest[2]+"\n")
+	expectInFile(t, "node/release_test.go", fmt.Sprintf("{%q, %q,", newest[1], newest[2]))
 }
