@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/figure"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -87,13 +88,10 @@ func sharesOf(t *testing.T, budget resources.Memory) map[string]int64 {
 func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
 	table, err := os.ReadFile("../internal/system/resources/README.md")
 	must(t, err)
-	manual, err := os.ReadFile("../docs/sizing.md")
-	must(t, err)
 	const budget = 1 << 30
 	shares := sharesOf(t, budget)
 	features := map[string]string{
-		"Recent WAL": "Direct writes add", "tiered": "tiered storage", "Iceberg": "Iceberg topics", "gateway": "gateway listeners", "iskless": "diskless topics",
-		"Backup": "backups",
+		"Recent WAL": "direct", "tiered": "tiered", "Iceberg": "iceberg", "gateway": "gateway", "iskless": "diskless", "Backup": "backup",
 	}
 	sums := map[string]int64{}
 	for name, bytes := range shares {
@@ -101,18 +99,16 @@ func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
 		if cells := strings.Split(row, " | "); len(cells) < 2 || cells[1] != fmt.Sprint(bytes>>20) {
 			t.Errorf("the table lacks %q with %d MiB", name, bytes>>20)
 		}
-		phrase := "every node add up to"
+		total := "always"
 		for word, feature := range features {
 			if strings.Contains(name, word) {
-				phrase = feature
+				total = feature
 			}
 		}
-		sums[phrase] += bytes
+		sums[total] += bytes
 	}
-	for phrase, bytes := range sums {
-		if want := fmt.Sprintf("%s %.0f%%", phrase, math.Round(float64(bytes)*100/budget)); !strings.Contains(string(manual), want) {
-			t.Errorf("docs/sizing.md lacks %q", want)
-		}
+	for total, bytes := range sums {
+		figure.Expect(t, "../docs/sizing.md", "shares "+total, int(math.Round(float64(bytes)*100/budget)))
 	}
 	for name, bytes := range sharesOf(t, 64*budget) {
 		if bytes > 64*shares[name] {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/testing/figure"
 )
 
 // composeFile is a file in testdata/compose. If it does not start unchanged, every service must fail with Error, and start with the
@@ -50,9 +50,8 @@ func TestComposeFiles(t *testing.T) {
 		}
 		t.Run(filepath.Base(path), file.check)
 	}
-	if want := fmt.Sprintf("%d of the %d files", unchanged, len(paths)); !strings.Contains(fileText(t, "../../docs/containers.md"), want) {
-		t.Errorf("docs/containers.md does not say %q", want)
-	}
+	figure.Expect(t, "../../docs/containers.md", "unchanged files", unchanged)
+	figure.Expect(t, "../../docs/containers.md", "all files", len(paths))
 }
 
 func fileText(t *testing.T, path string) string {

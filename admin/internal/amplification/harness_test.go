@@ -12,7 +12,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/figure"
 	"github.com/streambus/streambus/node"
 )
 
@@ -162,13 +162,16 @@ func liveMiB() int {
 	return int(samples[0].Value.Uint64()+samples[1].Value.Uint64()) >> 20
 }
 
-// watchMemory fails the test if, before its end, memory grows by more than the manual states for one principal. That includes the clients.
+// principalMiB is the memory that the requests of one principal may take.
+const principalMiB = 192
+
+func TestManualStatesTheMemoryOfOnePrincipal(t *testing.T) {
+	figure.Expect(t, "../../../docs/sizing.md", "principal MiB", principalMiB)
+}
+
+// watchMemory fails the test if, before its end, memory grows by more than principalMiB. That includes the clients.
 func watchMemory(t *testing.T) {
-	stated := regexp.MustCompile(`HTTP.*?(\d+) MiB for one principal`).FindStringSubmatch(readFile(t, "../../../docs/sizing.md"))
-	if stated == nil {
-		t.Fatal("docs/sizing.md states no limit")
-	}
-	limit, _ := strconv.Atoi(stated[1])
+	const limit = principalMiB
 	before := liveMiB()
 	if before > limit/2 { // probably garbage of the previous test
 		runtime.GC()
@@ -192,7 +195,7 @@ func watchMemory(t *testing.T) {
 		debug.SetMemoryLimit(previous)
 		peak := max(<-result, liveMiB()-before)
 		if t.Logf("memory grew by %d MiB", peak); peak > limit {
-			t.Errorf("docs/sizing.md states %d MiB", limit)
+			t.Errorf("the limit is %d MiB", limit)
 		}
 	})
 }
