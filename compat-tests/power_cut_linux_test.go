@@ -1,7 +1,7 @@
 package compat
 
 // Power cuts of a real file system. The shutdown ioctl discards the page cache's dirty data and the uncommitted journal. Writes that the
-// loop device has completed survive, as on a disk without a volatile cache; log/ and sim/ test torn and reordered writes.
+// loop device has completed survive, as on a disk without a volatile cache; log/ and test/sim/ test torn and reordered writes.
 
 import (
 	"bytes"

@@ -103,7 +103,7 @@ func (n *Node) openDirectories(context.Context) error {
 func clearCaches(f env.FS, dir string) {
 	names, _ := f.List(filepath.Join(dir, cacheDir)) // most directories have no cache
 	for _, name := range names {
-		_ = f.RemoveAll(filepath.Join(dir, cacheDir, name)) // carrier.New repeats this, and reports an error
+		_ = f.RemoveAll(filepath.Join(dir, cacheDir, name)) // remotelog.New repeats this, and reports an error
 	}
 }
 

@@ -7,7 +7,7 @@ package partition
 //   - Its high watermark stays, so that it can still discard an uncommitted end that contradicts them.
 //   - Its ISR stays. A follower would lack the same records, and would not wait for the store if it were elected.
 //
-// In a timeline conflict, the derived manifest ends the hold (carrier/foreign.go). Waiting would gain nothing: the further records may be the
+// In a timeline conflict, the derived manifest ends the hold (remotelog/foreign.go). Waiting would gain nothing: the further records may be the
 // other cluster's, so not even the next timeline adopts them. They stay in the old one.
 
 import (

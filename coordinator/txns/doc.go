@@ -27,7 +27,7 @@
 //	idle               expiration              deleted by a tombstone
 //
 // Idle stands for Empty, CompleteCommit and CompleteAbort. Kafka's transient states, PrepareEpochFence and Dead, are
-// not needed, and neither is its pending state: a step changes the state immediately, and shard holds back the step's
+// not needed, and neither is its pending state: a step changes the state immediately, and the shard holds back the step's
 // replies and markers until its records are committed.
 //
 // # Durability order

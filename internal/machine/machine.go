@@ -3,7 +3,7 @@
 // Neither this package nor any machine may use a goroutine, clock, lock or socket: time, IDs and randomness are passed
 // in as arguments.
 //
-// The drivers are controller/quorum, over Raft, and shard, over a partition. Read Result in machine.go first. step.go,
+// The drivers are controller/quorum, over Raft, and coordinator, over a partition. Read Result in machine.go first. step.go,
 // session.go and timer_key.go have helpers for building a Result.
 package machine
 
@@ -42,7 +42,7 @@ type Place struct {
 // what to resend.
 type Send struct {
 	To      Place
-	Message any // a type that the driver's shard.Courier can deliver
+	Message any // a type that the driver's coordinator.Courier can deliver
 }
 
 // Outcome is the input that reports the result of a Send. The machine decides whether to retry.

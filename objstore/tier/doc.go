@@ -22,7 +22,7 @@
 //  3. An object that a rewind leaves unreferenced stays for log.quarantine.ms (Config.Quarantine, remotelog.Options.KeepUntil, package
 //     objstore/diskless/gc). remotelog.Salvage and diskless.Salvage read them.
 //  4. Each holder compares the objects that it needs with a listing, uploads again what it still has, and reports the rest (audit.go
-//     in carrier, diskless and backup). An audit never deletes.
+//     in remotelog, diskless and backup). An audit never deletes.
 //
 // Read machine.go first, then manifest.go. docs/format describes the bytes.
 //
