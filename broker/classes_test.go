@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/internal/testing/bubble"
-	"github.com/streambus/streambus/internal/testing/figure"
+	"github.com/streambus/streambus/internal/testing/docfigure"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -108,7 +108,7 @@ func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
 		sums[total] += bytes
 	}
 	for total, bytes := range sums {
-		figure.Expect(t, "../docs/sizing.md", "shares "+total, int(math.Round(float64(bytes)*100/budget)))
+		docfigure.Expect(t, "../docs/sizing.md", "shares "+total, int(math.Round(float64(bytes)*100/budget)))
 	}
 	for name, bytes := range sharesOf(t, 64*budget) {
 		if bytes > 64*shares[name] {

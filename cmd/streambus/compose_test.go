@@ -18,7 +18,7 @@ import (
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
 	"github.com/streambus/streambus/internal/config"
-	"github.com/streambus/streambus/internal/testing/figure"
+	"github.com/streambus/streambus/internal/testing/docfigure"
 )
 
 // composeFile is a file in testdata/compose. If it does not start unchanged, every service must fail with Error, and start with the
@@ -50,8 +50,8 @@ func TestComposeFiles(t *testing.T) {
 		}
 		t.Run(filepath.Base(path), file.check)
 	}
-	figure.Expect(t, "../../docs/containers.md", "unchanged files", unchanged)
-	figure.Expect(t, "../../docs/containers.md", "all files", len(paths))
+	docfigure.Expect(t, "../../docs/containers.md", "unchanged files", unchanged)
+	docfigure.Expect(t, "../../docs/containers.md", "all files", len(paths))
 }
 
 func fileText(t *testing.T, path string) string {

@@ -19,6 +19,7 @@ var directFileAccess = map[string]string{
 	"admin/bench":                  "not part of the server",
 	"test/bench":                   "not part of the server",
 	"internal/testing/selecttests": "not part of the server",
+	"internal/testing/docfigure":   "not part of the server",
 	"internal/testing/launcher":    "not part of the server",
 	"internal/testing/msktest":     "not part of the server",
 	"admin/api/generate":           "not part of the server",

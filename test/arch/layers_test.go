@@ -89,7 +89,7 @@ var outside = map[string]string{
 	"internal/testing/kerberostest": "it is for tests only",
 	"internal/testing/msktest":      "it is for tests only",
 	"internal/testing/bubble":       "it is for tests only",
-	"internal/testing/figure":       "it is for tests only",
+	"internal/testing/docfigure":    "it is for tests only",
 	"internal/testing/faultynet":    "it is for tests only",
 	"internal/testing/steppedclock": "it is for tests only",
 	"node/internal/uptimetest":      "it is tests only",

@@ -20,7 +20,7 @@ import (
 
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
-	"github.com/streambus/streambus/internal/testing/figure"
+	"github.com/streambus/streambus/internal/testing/docfigure"
 	"github.com/streambus/streambus/node"
 )
 
@@ -166,7 +166,7 @@ func liveMiB() int {
 const principalMiB = 192
 
 func TestManualStatesTheMemoryOfOnePrincipal(t *testing.T) {
-	figure.Expect(t, "../../../docs/sizing.md", "principal MiB", principalMiB)
+	docfigure.Expect(t, "../../../docs/sizing.md", "principal MiB", principalMiB)
 }
 
 // watchMemory fails the test if, before its end, memory grows by more than principalMiB. That includes the clients.

@@ -1,10 +1,10 @@
-// Package figure keeps the numbers in the manual equal to those that tests compute, whatever the wording around them. A page marks a
+// Package docfigure keeps the numbers in the manual equal to those that tests compute, whatever the wording around them. A page marks a
 // number with the comment that follows it:
 //
 //	Backups add 13<!-- figure: backups -->% of the budget.
 //
 // The package's flag -update writes the computed numbers into the pages.
-package figure
+package docfigure
 
 import (
 	"flag"
