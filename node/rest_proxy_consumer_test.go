@@ -580,10 +580,11 @@ func TestRESTProxyDeleteDuringRebalanceLeavesGroup(t *testing.T) {
 // An instance that sets neither name of the auto-commit setting may be Confluent's client or Strimzi's.
 func TestRESTProxyCommitOfUnknownDialectSkipsNothing(t *testing.T) {
 	for name, commits := range map[string][][2]int{ // the offset sent, and the offset stored
-		"bridge, per response":    {{5, 5}},
-		"bridge, per record":      {{1, 1}, {2, 2}, {3, 3}, {4, 4}, {5, 5}},
-		"bridge, within response": {{3, 3}},
-		"Confluent, per response": {{4, 5}, {4, 5}},
+		"bridge, per response":     {{5, 5}},
+		"bridge, per record":       {{1, 1}, {2, 2}, {3, 3}, {4, 4}, {5, 5}},
+		"bridge, within response":  {{3, 3}},
+		"bridge, all but the last": {{4, 4}},
+		"Confluent, no record":     {{-1, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -599,11 +600,8 @@ func TestRESTProxyCommitOfUnknownDialectSkipsNothing(t *testing.T) {
 				for _, offsets := range commits {
 					commit(offsets[0], offsets[1])
 				}
-				if commits[len(commits)-1][0] == 5 { // known to be the bridge's, so the last record of a response is not processed
-					u.produceTo(0, 2)
-					c.expectOffsets(5, 6)
-					commit(6, 6)
-				}
+				c.poll("timeout=1000") // confirms the response, so a client of Confluent's proxy repeats nothing
+				u.expectCommitted(0, 5)
 			})
 		})
 	}

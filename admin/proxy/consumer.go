@@ -40,12 +40,10 @@ type consumer struct {
 	userGroups security.Groups     // with which its client connects
 	credential security.Credential // of the latest request, or nil; guarded by consumers.mu
 
-	busy  fifolock.Mutex // held while a request is handled; guards the fields below
-	used  time.Time
-	ended bool // closed or deleted: no request may use it any more
-	// commitsNext is set once the client has committed an offset beyond a response, as only those of Strimzi's bridge do.
-	commitsNext bool
-	reading     *session // nil without a subscription or an assignment
+	busy    fifolock.Mutex // held while a request is handled; guards the fields below
+	used    time.Time
+	ended   bool     // closed or deleted: no request may use it any more
+	reading *session // nil without a subscription or an assignment
 }
 
 // session is a consumer's state for one subscription or assignment.
@@ -55,7 +53,6 @@ type session struct {
 	size         int              // units of Server.subscribed
 	subscription subscriptionBody // empty if a request has assigned the partitions
 	last         returned
-	newest       map[delivery.TopicPartition]newestRecord
 	deferred     error // for the next poll, because the last one had records to return
 }
 
@@ -89,9 +86,6 @@ func (s *session) settle(ctx context.Context) {
 
 func (s *session) takeBack() {
 	s.Redeliver(s.last.first)
-	for p := range s.last.first {
-		delete(s.newest, p)
-	}
 	if s.last.skip != nil {
 		s.UnreadSkip(s.last.skip)
 	}
@@ -108,7 +102,7 @@ func (c *consumer) start(ctx context.Context, size int, o delivery.ConsumerOptio
 	if !c.server.subscribed.TryAcquire(c.key.owner, size) {
 		return kafkaproto.ErrThrottlingQuotaExceeded.With("the consumers of %s have too many subscribed topics and assigned partitions", c.key.owner)
 	}
-	s := &session{memory: fetches.NewReader(ctx, c.key.owner), size: size, newest: map[delivery.TopicPartition]newestRecord{}}
+	s := &session{memory: fetches.NewReader(ctx, c.key.owner), size: size}
 	own := append(s.memory.Options(target.Client), kgo.FetchMaxBytes(maxFetchBytes))
 	if o.Partitions == nil {
 		// The Java consumer's defaults, in its order. Members of earlier releases support only cooperative-sticky.

@@ -34,7 +34,7 @@ func (c *consumer) positions(b *commitBody) ([]delivery.Position, error) {
 	positions := make([]delivery.Position, len(list))
 	for i, o := range list {
 		added := int64(0)
-		if b.Offsets != nil && c.isProcessed(o.key(), o.Offset.value) {
+		if b.Offsets != nil && c.settings.dialect.isProcessed(o.Offset.value) {
 			added = 1
 		}
 		if o.Offset.value < -added || o.Offset.value == math.MaxInt64 {

@@ -160,7 +160,6 @@ func (s *session) seek(ctx context.Context, to map[delivery.TopicPartition]int64
 	}
 	for p := range to {
 		delete(s.last.first, p)
-		delete(s.newest, p)
 	}
 	return nil
 }

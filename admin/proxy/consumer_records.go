@@ -206,7 +206,6 @@ func (p *poll) addRecords(ctx context.Context, records []*kgo.Record) error {
 		if _, ok := p.session.last.first[partition]; !ok {
 			p.session.last.first[partition] = record.Offset
 		}
-		p.session.newest[partition] = newestRecord{offset: record.Offset}
 		if err != nil {
 			p.gap = newGap(err, "undecodable", partition, record.Offset, record.Offset+1)
 			p.full = true
