@@ -46,7 +46,7 @@ func TestPruneAndReinstallKeepTopicsAndUsers(t *testing.T) {
 	r.kubectl("delete", "--wait=false", "sbtopic/renamed", "sbuser/app")
 	r.install("operator: {topics: {gracePeriodSeconds: 0}, users: {gracePeriodSeconds: 0}}")
 	r.kubectl("wait", "--for=delete", "--timeout="+waitTimeout.String(), "sbtopic/renamed", "sbuser/app")
-	r.awaitText(`streambus_operator_orphaned_user{user="app"} 1`, r.operatorMetrics)
+	r.awaitText("streambus_operator_orphaned_user 1", r.operatorMetrics)
 	r.awaitText("app keeps its access", r.operatorEvents)
 	r.awaitOperator()
 	restore()

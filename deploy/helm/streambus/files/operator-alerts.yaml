@@ -31,9 +31,9 @@ groups:
         annotations:
           summary: The spec or the deletion of a topic or user is not in effect. Its condition Ready names the remedy
       - alert: StreambusUserOrphaned
-        expr: max by (cluster, namespace, user) (streambus_operator_orphaned_user)
+        expr: max by (cluster, namespace) (streambus_operator_orphaned_user) > 0
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: A user can still log in, although its KafkaUser is gone. Apply the resource again, and then keep or delete it
+          summary: A user can still log in, although its KafkaUser is gone. It is in `kubectl get secrets -l streambus.io/kind=KafkaUser`. Apply the resource again, and then keep or delete it

@@ -160,7 +160,7 @@ func TestDeletionNeedsAPresentIntent(t *testing.T) {
 			f.install(time.Now())
 			f.reconcile(topic)
 			f.reconcile(user)
-			equal(f, "metrics", f.metrics(), "orphaned_user reinstalled 1")
+			equal(f, "metrics", f.metrics(), "orphaned_user 1")
 			return true
 		},
 		"uninstalled-later": func(f *fixture, topic, user request) bool {

@@ -17,8 +17,8 @@ const collectTimeout = 5 * time.Second
 var (
 	resourcesMetric = prometheus.NewDesc("streambus_operator_resources",
 		"Served resources, by state: Ready, Unmanaged, ReconciliationPaused, Pending, or the reason why they are not ready.", []string{"kind", "state"}, nil)
-	orphanMetric = prometheus.NewDesc("streambus_operator_orphaned_user",
-		"1 for each user that has a credential from the operator, but no resource.", []string{"user"}, nil)
+	// orphanMetric names no users, because the operator's metrics need no login.
+	orphanMetric = prometheus.NewDesc("streambus_operator_orphaned_user", "Users that have a credential from the operator, but no resource.", nil, nil)
 )
 
 // DeletionFailure says why the topics or users of deleted resources remain, or returns nil.
@@ -71,12 +71,17 @@ func (c *reconciler) collect(ctx context.Context, ch chan<- prometheus.Metric) e
 	secrets := &metav1.PartialObjectMetadataList{}
 	secrets.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("SecretList"))
 	err = c.cache.List(ctx, secrets, client.InNamespace(c.Namespace), client.MatchingLabels{kindLabel: userKind, clusterLabel: c.Cluster})
+	if err != nil {
+		return err
+	}
+	orphans := 0
 	for _, secret := range secrets.Items {
 		if !named[secret.Name] && secret.Annotations[ownerAnnotation] != "" {
-			ch <- prometheus.MustNewConstMetric(orphanMetric, prometheus.GaugeValue, 1, secret.Name)
+			orphans++
 		}
 	}
-	return err
+	ch <- prometheus.MustNewConstMetric(orphanMetric, prometheus.GaugeValue, float64(orphans))
+	return nil
 }
 
 func (r *resource) state() string {
