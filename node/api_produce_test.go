@@ -2,6 +2,8 @@ package node
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -119,6 +121,74 @@ func TestTopicLimitAppliesToACachedProducer(t *testing.T) {
 			if (err == nil) != (step.failure == "") || !strings.Contains(fmt.Sprint(err), step.failure) {
 				t.Errorf("%+v: %v", step, err)
 			}
+		}
+	})
+}
+
+func TestProduceThatStoresNothingFails(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "auto.create.topics.enable=false")
+		u.must("POST /v1/topics", `{"topic":"state","configs":{"cleanup.policy":"compact","max.message.bytes":"2000"}}`)
+		const good, keyless = `{"key":"k","value":"v"}`, `{"value":"v"}`
+		large := `{"key":"k","value":"` + strings.Repeat("x", 3000) + `"}`
+		u.header = http.Header{"Content-Type": {"application/json"}}
+		for _, c := range []struct {
+			path, body string
+			status     int
+			text       string
+		}{
+			{"/v1/records?topic=state", keyless, 400, "1 of 1 records failed"},
+			{"/v1/records?topic=state", large + "\n" + keyless, 413, `{"number":1,`},
+			{"/v1/records?topic=missing", good, 404, `"mayBeStored":false`},
+			{"/v1/records?topic=state", strings.Repeat(keyless+"\n", 20_000), 400, "the rest of the body was not read"},
+			{"/v1/records?topic=state", "", 400, "the body has no records"},
+			{"/v1/records?topic=state", `{"progress":{"done":true}}`, 204, ""},
+			{"/v1/batches?topic=state", `{"records":[` + keyless + "," + large + `]}`, 400, "2 of 2 records failed"},
+			{v1.RecordServiceProduceProcedure, `{"topic":"state","records":[` + keyless + "," + large + `]}`, 400, "2 of 2 records failed"},
+		} {
+			u.expect("POST "+c.path, c.body, c.status, c.text)
+		}
+		if got := u.must("GET /v1/topics/state/records", ""); got != "" {
+			t.Errorf("stored: %s", got)
+		}
+
+		lines := strings.Split(strings.TrimSpace(u.must("POST /v1/records?topic=state", large+"\n"+good+"\n"+keyless)), "\n")
+		if len(lines) != 4 || !strings.Contains(lines[3], "2 of 3 records failed") || !strings.Contains(lines[3], `"mayBeStored":true`) {
+			t.Errorf("a partly failed stream: %q", lines)
+		}
+	})
+}
+
+func TestFailedFirstRecordReachesClientThatWaitsForIt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "auto.create.topics.enable=false")
+		body, input := io.Pipe()
+		defer input.Close()
+		go fmt.Fprintln(input, `{"topic":"missing","value":"v"}`)
+		resp := u.open("POST /v1/records", body)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
+		if err != nil || resp.StatusCode != http.StatusNotFound || !strings.Contains(string(text), "1 of 1 records failed") {
+			t.Errorf("%s, %v: %s", resp.Status, err, text)
+		}
+	})
+}
+
+func TestGRPCProduceStreamEndsWithCountOfFailures(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t, "auto.create.topics.enable=false")
+		u.must("POST /v1/topics", `{"topic":"orders"}`)
+		stream, err := recordService(u).ProduceStream(t.Context())
+		failOn(t, err)
+		for _, topic := range []string{"missing", "orders"} {
+			failOn(t, stream.Send(&v1.Record{Topic: topic}))
+			if ack, err := stream.Receive(); err != nil || (ack.Error == nil) != (topic == "orders") {
+				t.Fatalf("%s: %v, %v", topic, ack, err)
+			}
+		}
+		failOn(t, stream.CloseSend())
+		if _, err := stream.Receive(); err == nil || !strings.Contains(err.Error(), "1 of 2 records failed") {
+			t.Errorf("the stream ends with %v", err)
 		}
 	})
 }

@@ -3,6 +3,8 @@ package rest
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -33,13 +35,16 @@ type stream struct {
 	info   connect.CallInfo
 	// unfinished is set while the body is an export whose last progress line is not its end.
 	unfinished bool
+	exported   bool // the body has a progress line
 
 	mu         sync.Mutex // responses may come from several goroutines
 	w          http.ResponseWriter
 	out        *bufio.Writer
+	status     int  // 0: 200
 	headerSent bool // the status was sent
 	buf        []byte
 	read       readState
+	produce    produceState
 }
 
 const outBuffer = 32 << 10
@@ -57,11 +62,15 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.
 		events: strings.Contains(r.Header.Get("Accept"), "text/event-stream"),
 	}
 	budget.Of(r.Context()).Yield()
-	err := h.server.Call(rpc.WithFlush(r.Context(), s.flush), h.spec.Procedure, &s.info, s)
+	ctx, cancel := context.WithCancelCause(r.Context())
+	defer cancel(nil)
+	s.produce.cancel = cancel
+	err := h.server.Call(rpc.WithFlush(ctx, s.flush), h.spec.Procedure, &s.info, s)
 	if s.read.finished {
 		w.WriteHeader(http.StatusNoContent) // only this stops an EventSource without an error
 		return
 	}
+	err = s.endProduce(err)
 	if err != nil && !s.headerSent {
 		writeError(w, err)
 		return
@@ -92,6 +101,14 @@ func (s *stream) Receive(msg any) error {
 	if s.h.body == noBody {
 		return io.EOF
 	}
+	if s.h.body == laterBody {
+		return s.receiveLine(m)
+	}
+	return s.noteReceived(s.receiveLine(m))
+}
+
+// receiveLine reads the next message of the body.
+func (s *stream) receiveLine(m proto.Message) error {
 	for {
 		line, err := s.readLine()
 		if errors.Is(err, io.EOF) && s.unfinished {
@@ -125,6 +142,7 @@ func (s *stream) noteProgress(line []byte) error {
 	var m v1.ReadResponse
 	err := decode(s.r, line, &m)
 	s.unfinished = !m.Progress.GetDone()
+	s.exported = true
 	return err
 }
 
@@ -190,6 +208,9 @@ func (s *stream) Send(msg any) error {
 	m := msg.(proto.Message).ProtoReflect()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.withholdsStatus() {
+		return s.acknowledgeFirst(m.Interface())
+	}
 	if s.h.line == "" {
 		return s.write("", m.Interface())
 	}
@@ -264,12 +285,15 @@ func (s *stream) begin() {
 	for name, values := range s.info.ResponseHeader().All() {
 		s.w.Header()[http.CanonicalHeaderKey(name)] = values
 	}
-	s.w.WriteHeader(http.StatusOK)
+	s.w.WriteHeader(cmp.Or(s.status, http.StatusOK))
 }
 
 func (s *stream) flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.withholdsStatus() {
+		return nil
+	}
 	return s.flushLocked()
 }
 

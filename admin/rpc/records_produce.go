@@ -1,8 +1,8 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,6 +16,9 @@ const (
 	maxRecords  = 1000 // in one request
 	maxInFlight = 1000 // records of a stream without an acknowledgement
 )
+
+// ErrInputStopped ends a produce stream, as the error of Receive or the cause of its context. The failed records determine the call's error code.
+var ErrInputStopped = invalid("the rest of the body was not read, because its first records failed")
 
 // Produce implements v1.RecordServiceHandler.
 func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.ProduceResponse, error) {
@@ -31,24 +34,19 @@ func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.P
 		records[i] = r
 	}
 	resp := &v1.ProduceResponse{Records: make([]*v1.Acknowledgement, len(records))}
-	var first error
-	same := true // all records have failed in the same way
+	var outcome produceOutcome
 	budget.Of(ctx).Yield()
 	producer(ctx).Produce(ctx, records, func(number int64, r *kgo.Record, err error) {
 		resp.Records[number] = acknowledgement(number, r, err)
-		first = cmp.Or(first, err)
-		same = same && err != nil && sameFailure(first, err)
+		outcome.add(number, err)
 	})
-	if same {
-		return nil, first
+	switch {
+	case outcome.stored > 0:
+		return resp, nil
+	case len(records) == 1:
+		return nil, outcome.example
 	}
-	return resp, nil
-}
-
-// sameFailure reports whether a client can treat two errors of the producer alike.
-func sameFailure(a, b error) bool {
-	x, y := a.(*delivery.ProduceError), b.(*delivery.ProduceError)
-	return x.Code == y.Code && x.MayBeStored == y.MayBeStored
+	return nil, outcome.err()
 }
 
 // Produce writes records as the user of a context, for requests other than RPCs. It returns an error or nil for each record, and sets the
@@ -108,12 +106,15 @@ func newProduceStream[M, A any](ctx context.Context, slots int, receive func() (
 }
 
 // run writes the records that next returns. It calls result for each and then finish, which put acknowledgements into s.ready.
+// It fails if any record has.
 func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), result delivery.Result, finish func()) error {
 	defer s.fail(nil)
 	var sending sync.WaitGroup
 	sending.Go(s.acknowledge)
 	failedTopics := map[string]bool{} // each costs the brokers several lookups
+	var outcome produceOutcome
 	err := producer(s.ctx).Stream(s.ctx, next, func(number int64, r *kgo.Record, err error) {
+		outcome.add(number, err)
 		result(number, r, err)
 		if err != nil {
 			if failedTopics[r.Topic] = true; len(failedTopics) > maxNames {
@@ -124,7 +125,10 @@ func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), result deliv
 	finish()
 	close(s.ready)
 	sending.Wait()
-	return cmp.Or(context.Cause(s.ctx), err)
+	if cause := context.Cause(s.ctx); cause != nil && !errors.Is(cause, ErrInputStopped) {
+		return errors.Join(cause, outcome.err())
+	}
+	return errors.Join(outcome.err(), err)
 }
 
 // next waits for a slot, and then for a message.
