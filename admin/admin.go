@@ -58,8 +58,9 @@ type Options struct {
 	// MayProfile authorizes a request for the process's profiles. ErrNoLogin challenges the client to authenticate. If it is nil, all
 	// requests are allowed.
 	MayProfile func(*http.Request) error
-	// MayScrape is MayProfile for /metrics.
-	MayScrape func(*http.Request) error
+	// MayScrape is MayProfile for /metrics, while MetricsNeedLogin returns true. If the latter is nil, /metrics is open.
+	MayScrape        func(*http.Request) error
+	MetricsNeedLogin func() bool
 	// API implements the admin API. If it is nil, the API is not served.
 	API *rpc.Server
 	// Login authenticates a request. It fails with ErrNoLogin, an ErrRefused, security.ErrProviderUnavailable, or an error that explains
@@ -157,7 +158,7 @@ func New(o Options) *Server {
 		o.Schemas.Client().PrefixedBytes = o.PrefixedBytes
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /metrics", withAuthorization(&o, nil, o.MayScrape, o.Metrics.ServeHTTP))
+	mux.HandleFunc("GET /metrics", metricsHandler(&o))
 	addProbes(mux, &o)
 	mux.HandleFunc("GET "+profiles.Prefix, withAuthorization(&o, profiles.ChangesState, o.MayProfile, profiles.Serve))
 	var ledger *plans.Ledger
@@ -245,6 +246,19 @@ func withoutProxyBuffering(next http.Handler) http.Handler {
 		w.Header().Set("X-Accel-Buffering", "no")
 		next.ServeHTTP(w, r)
 	})
+}
+
+// metricsHandler ignores the credentials of a request while /metrics is open.
+func metricsHandler(o *Options) http.HandlerFunc {
+	open := withAuthorization(o, nil, nil, o.Metrics.ServeHTTP)
+	restricted := withAuthorization(o, nil, o.MayScrape, o.Metrics.ServeHTTP)
+	return func(w http.ResponseWriter, r *http.Request) {
+		if o.MetricsNeedLogin != nil && o.MetricsNeedLogin() {
+			restricted(w, r)
+		} else {
+			open(w, r)
+		}
+	}
 }
 
 // withAuthorization returns the handler of an endpoint for scrapers. changesState and authorize may be nil.

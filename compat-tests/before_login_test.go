@@ -69,7 +69,7 @@ type gate struct {
 func startGate(t *testing.T) *gate {
 	t.Helper()
 	i := startIssuer(t)
-	settings := []string{"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER"}
+	settings := []string{openMetrics, "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER"}
 	for _, listener := range []string{"sasl_ssl", "sasl_plaintext"} {
 		settings = append(append(settings, i.properties(listener)...),
 			"listener.name."+listener+`.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="`+passwordOf("alice")+`";`)

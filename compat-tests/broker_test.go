@@ -263,6 +263,9 @@ func (b *broker) problems() string {
 		return err.Error()
 	}
 	defer page.Body.Close()
+	if page.StatusCode != http.StatusOK {
+		return "/metrics: " + page.Status
+	}
 	var out strings.Builder
 	for lines := bufio.NewScanner(page.Body); lines.Scan(); {
 		line := lines.Text()

@@ -61,6 +61,9 @@ func TestClientsPushTheirMetrics(t *testing.T) {
 	}
 }
 
+// openMetrics is the property that lets metricsPage read a secured node.
+const openMetrics = "admin.metrics.authentication=none"
+
 // metricsPage is what the admin listener's /metrics says.
 func (b *broker) metricsPage() string {
 	b.t.Helper()
@@ -70,8 +73,8 @@ func (b *broker) metricsPage() string {
 	}
 	defer page.Body.Close()
 	text, err := io.ReadAll(page.Body)
-	if err != nil {
-		b.t.Fatal(err)
+	if err != nil || page.StatusCode != http.StatusOK {
+		b.t.Fatalf("/metrics: %s, %v: %.300s", page.Status, err, text)
 	}
 	return string(text)
 }

@@ -307,7 +307,7 @@ func consumeWithManualCommit(m *deliveryMember) error {
 
 // consumeUnacknowledged cannot confirm to the server. The history counts a record as confirmed once it is processed.
 func consumeUnacknowledged(m *deliveryMember) error {
-	call := subscribeByGRPC(m, nil)
+	call := subscribeByGRPC(m, protoBytes{}.withText(11, "at-most-once"))
 	for {
 		select {
 		case response, ok := <-call.responses:

@@ -43,7 +43,7 @@ func TestDeliveryCheckerFindsEachViolation(t *testing.T) {
 	const group = "stored 0 r0; stored 1 r1; a started; b started; "
 	const both = group + "a processed 0 r0; a processed 1 r1; "
 	var plain deliveryTraits
-	announces, piped, estimated := deliveryTraits{announces: true}, deliveryTraits{piped: true}, deliveryTraits{estimated: true}
+	announces, piped, atMostOnce := deliveryTraits{announces: true}, deliveryTraits{piped: true}, deliveryTraits{atMostOnce: true}
 	for _, c := range []struct {
 		name, history string
 		traits        deliveryTraits
@@ -65,11 +65,11 @@ func TestDeliveryCheckerFindsEachViolation(t *testing.T) {
 		{"confirmed by another member", both + "b confirmed; committed 2", plain, ruleConfirmedFirst},
 		{"commit before the pipe is read", group + "committed 1; a processed 0 r0", piped, ""},
 		{"never in the pipe", group + "committed 2; a processed 0 r0", piped, ruleConfirmedFirst},
-		{"estimated progress", group + "committed 2", estimated, ""},
+		{"at most once", group + "committed 2", atMostOnce, ""},
 		{"before the first position", group + "positioned 1; a processed 1 r1; a confirmed; committed 2", plain, ""},
 		{"first position lost", group + "positioned 0; a processed 1 r1; a confirmed; committed 2", plain, ruleConfirmedFirst},
 		{"compacted", "stored 0 r0 compactable; committed 1", plain, ""},
-		{"rewind", "committed 2; committed 1", estimated, ruleMonotonic},
+		{"rewind", "committed 2; committed 1", atMostOnce, ruleMonotonic},
 		{"new topic", "committed 2; recreated; committed 0", plain, ""},
 		{"offset of the old topic", both + "a confirmed; recreated; stored 0 r2; committed 2", plain, ruleConfirmedFirst},
 
@@ -97,7 +97,7 @@ func TestDeliveryCheckerFindsEachViolation(t *testing.T) {
 		{"interrupted with 0", "unfinished_exit", plain, ruleExitCode},
 		{"interrupted with 1", "unfinished_exit nonzero", plain, ""},
 
-		{"stuck", "no_progress", estimated, ruleProgress},
+		{"stuck", "no_progress", atMostOnce, ruleProgress},
 		{"fenced without a predecessor", group + "a failed permanent fenced", plain, ruleMemberRetriable},
 		{"fenced by a predecessor", group + "a crashed; b failed permanent fenced", plain, ""},
 		{"fatal error", group + "a failed permanent", plain, ruleMemberRetriable},

@@ -94,8 +94,8 @@ type deliveryTraits struct {
 	announces bool
 	// piped: a record is confirmed once it is in a pipe, which is some time before the history has it.
 	piped bool
-	// estimated: the application confirms nothing, so only the order of commits is checked.
-	estimated bool
+	// atMostOnce: records are committed before they are sent, so only the order of commits is checked.
+	atMostOnce bool
 }
 
 // The rules, by the clause of the contract.
@@ -134,13 +134,13 @@ func (v *deliveryViolations) add(rule string, e deliveryEvent, format string, ar
 func checkDelivery(history []deliveryEvent, traits deliveryTraits) deliveryViolations {
 	var found deliveryViolations
 	found.checkOutcomes(history)
-	if !traits.estimated {
+	if !traits.atMostOnce {
 		found.checkOwners(history, traits)
 	}
 	for _, part := range splitAtRecreations(history) {
 		found.checkProduced(part)
 		found.checkMonotonic(part)
-		if !traits.estimated {
+		if !traits.atMostOnce {
 			found.checkRecords(part)
 			found.checkCommits(part, traits)
 		}

@@ -253,7 +253,7 @@ func consumeWithCursor(events bool) func(*deliveryMember) error {
 
 // consumeWithoutCursor cannot confirm to the server. The history counts a record as confirmed once it is processed.
 func consumeWithoutCursor(m *deliveryMember) error {
-	query := url.Values{}
+	query := url.Values{"delivery": {"at-most-once"}}
 	if m.instanceID != "" {
 		query.Set("instanceId", m.instanceID)
 	}

@@ -24,7 +24,7 @@ var deliveryScenarios = []struct {
 }{
 	{"crash", func(consumerInterface) bool { return true }, crashWithBacklog},
 	{"handover", consumerInterface.confirms, scaleOutAndIn},
-	{"replace", func(c consumerInterface) bool { return c.estimated }, replaceDuringHandover},
+	{"replace", func(c consumerInterface) bool { return c.atMostOnce }, replaceDuringHandover},
 	{"stall", func(c consumerInterface) bool { return c.evictsStalled }, stallUntilEvicted},
 	{"from-latest", consumerInterface.confirms, func(k *deliveryTrack) { restartFromFirstPosition(k, "latest") }},
 	{"from-time", func(c consumerInterface) bool { return c.startsAtTime }, func(k *deliveryTrack) { restartFromFirstPosition(k, fromRecentTime) }},

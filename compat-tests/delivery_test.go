@@ -1,14 +1,11 @@
 package compat
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,7 +28,7 @@ func TestDeliveryContract(t *testing.T) {
 	needJava(t)
 	parallel(t)
 	s := startDeliverySite(t)
-	consumers := consumerInterfaces(s.hasAcknowledgements())
+	consumers := consumerInterfaces()
 
 	var subtests, starting sync.WaitGroup
 	defer subtests.Wait()
@@ -120,32 +117,23 @@ type consumerInterface struct {
 	ignoresTopicIDs bool // it keeps its position in a recreated topic
 }
 
-func (c consumerInterface) confirms() bool { return !c.estimated }
+func (c consumerInterface) confirms() bool { return !c.atMostOnce }
 
-// consumerInterfaces lists the consumers. For a release without acknowledgements, it holds the default delivery to the contract instead.
-func consumerInterfaces(acknowledgements bool) []consumerInterface {
-	announces, piped, estimated := deliveryTraits{announces: true}, deliveryTraits{piped: true}, deliveryTraits{estimated: true}
-	safe := []consumerInterface{
+func consumerInterfaces() []consumerInterface {
+	announces, piped, atMostOnce := deliveryTraits{announces: true}, deliveryTraits{piped: true}, deliveryTraits{atMostOnce: true}
+	return []consumerInterface{
 		{name: "grpc", consume: consumeAcknowledged, deliveryTraits: announces, startsAtTime: true, evictsStalled: true},
 		{name: "http", consume: consumeWithCursor(false), deliveryTraits: announces, startsAtTime: true, evictsStalled: true},
 		{name: "http-events", consume: consumeWithCursor(true), deliveryTraits: announces, evictsStalled: true},
-	}
-	if !acknowledgements {
-		safe = []consumerInterface{
-			{name: "grpc", consume: consumeUnacknowledged, startsAtTime: true},
-			{name: "http", consume: consumeWithoutCursor, startsAtTime: true},
-		}
-	}
-	return append(safe, []consumerInterface{
 		{name: "grpc-manual", consume: consumeWithManualCommit, startsAtTime: true, evictsStalled: true},
-		{name: "grpc-estimated", consume: consumeUnacknowledged, deliveryTraits: estimated},
-		{name: "http-estimated", consume: consumeWithoutCursor, deliveryTraits: estimated},
+		{name: "grpc-at-most-once", consume: consumeUnacknowledged, deliveryTraits: atMostOnce},
+		{name: "http-at-most-once", consume: consumeWithoutCursor, deliveryTraits: atMostOnce},
 		{name: "proxy", consume: consumeByProxy(true), cannotCrash: true},
 		{name: "proxy-manual", consume: consumeByProxy(false)},
 		{name: "consume", consume: consumeByCommand, deliveryTraits: piped, startsAtTime: true},
 		{name: "console-consumer", consume: consumeByConsoleConsumer, deliveryTraits: piped},
 		{name: "java", consume: consumeByJava, deliveryTraits: announces, evictsStalled: true, ignoresTopicIDs: true},
-	}...)
+	}
 }
 
 // deliveryNode has the addresses of a node's HTTP listeners.
@@ -206,15 +194,6 @@ func (s *deliverySite) saveLogs() {
 
 func (s *deliverySite) pickNode(rng *rand.Rand) deliveryNode {
 	return s.endpoints[rng.IntN(len(s.endpoints))]
-}
-
-func (s *deliverySite) hasAcknowledgements() bool {
-	resp, err := sendOnce(s.t.Context(), http.MethodGet, "http://"+s.endpoints[0].admin+"/v1/openapi.json", "", nil)
-	noError(s.t, err)
-	defer resp.Body.Close()
-	description, err := io.ReadAll(resp.Body)
-	noError(s.t, err)
-	return bytes.Contains(description, []byte("ackTimeoutSeconds"))
 }
 
 // watchCommits adds every commit to the history of its group. It reads the offsets topic, because polling would miss a brief rewind.

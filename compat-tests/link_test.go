@@ -367,7 +367,7 @@ func TestLinkAuthenticatesAndReportsMissingACLs(t *testing.T) {
 	t.Parallel()
 	audit := filepath.Join(t.TempDir(), "audit.log")
 	a := startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512")
-	b := startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512", "audit.file="+audit)
+	b := startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512", "audit.file="+audit, openMetrics)
 	a.addUser("copier")
 	b.addUser("guest")
 	profiles := " --config-file " + a.path("profiles.yaml")

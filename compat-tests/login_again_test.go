@@ -25,7 +25,7 @@ func (c *connectionCounter) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { c
 // TestReauthenticationUnderLoad has clients produce continuously to a listener whose SASL sessions last a few seconds (KIP-368). They
 // re-authenticate on the same connections, between in-flight requests, and lose no record.
 func TestReauthenticationUnderLoad(t *testing.T) {
-	b, sasl := startWithUsers(t, []string{"alice"}, "super.users=User:ANONYMOUS;User:alice", "connections.max.reauth.ms=4000") // franz-go does so 2.5 s before the end
+	b, sasl := startWithUsers(t, []string{"alice"}, "super.users=User:ANONYMOUS;User:alice", "connections.max.reauth.ms=4000", openMetrics) // franz-go does so 2.5 s before the end
 	createTopic(t, b, "orders", 4)
 	const lasts = 7 * time.Second
 	t.Run("franz-go", func(t *testing.T) {

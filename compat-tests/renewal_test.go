@@ -25,7 +25,7 @@ func TestSessionAndCertificateRenewalUnderLoad(t *testing.T) {
 	if full {
 		session, every, renewals, rate = 10*time.Second, time.Minute, 5, 1667
 	}
-	s := startSecuredNodes(t, clusterNodes, "sasl.enabled.mechanisms=SCRAM-SHA-512", fmt.Sprintf("connections.max.reauth.ms=%d", session.Milliseconds()))
+	s := startSecuredNodes(t, clusterNodes, openMetrics, "sasl.enabled.mechanisms=SCRAM-SHA-512", fmt.Sprintf("connections.max.reauth.ms=%d", session.Milliseconds()))
 	s.addUser("alice")
 	s.addUser("bob")
 	s.createTopic("visits", 1)

@@ -139,7 +139,7 @@ func TestActiveDirectory(t *testing.T) {
 		"sasl.ldap.bind.dn=streambus@example.com", "sasl.ldap.bind.password="+domainPassword,
 		"sasl.ldap.user.search.base="+domainRoot, "sasl.ldap.group.search.base="+domainRoot, "sasl.ldap.required.group=kafka",
 		// The applications must re-authenticate and reconnect during the outage.
-		"sasl.ldap.cache.ms=2000", "connections.max.reauth.ms=8000", "sasl.ldap.timeout.ms=60000")...)
+		"sasl.ldap.cache.ms=2000", "connections.max.reauth.ms=8000", "sasl.ldap.timeout.ms=60000", openMetrics)...)
 	b.start()
 	mustAt(t, b, "acl add --allow-principal Group:kafka --operation All --topic * --group *")
 	for topic, denied := range map[string]string{"not-alice": "User:alice", "not-team": fmt.Sprint("Group:team-", domainGroups-1)} {

@@ -2,6 +2,8 @@ package node
 
 import (
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -78,13 +80,20 @@ func (a *httpAccess) authorize(auth *adminauth.Authenticator, r *http.Request, o
 		Event: audit.Denied, Principal: user.Principal.String(), Host: user.Address.String(), Listener: broker.AdminListener, API: r.URL.Path,
 		Operation: operation.String(), Resource: kmsg.ACLResourceTypeCluster.String(), Groups: user.Groups.String(),
 	})
+	if a.allowsOnlySuperUsers() {
+		return admin.ErrRefused(user.Principal.String() + " must be in super.users, because this dedicated controller has no authorizer")
+	}
 	return admin.ErrRefused(user.Principal.String() + " needs " + operation.String() + " permission on the cluster")
 }
 
-// allows checks the ACLs of the cluster resource. A dedicated controller without an authorizer does not know whether
-// the brokers have one, so it allows only super users.
+// allowsOnlySuperUsers is true on a dedicated controller without an authorizer, which does not know whether the brokers have one.
+func (a *httpAccess) allowsOnlySuperUsers() bool {
+	return !a.settings.broker && a.config.String("authorizer.class.name") == ""
+}
+
+// allows checks the ACLs of the cluster resource.
 func (a *httpAccess) allows(client security.Client, operation kmsg.ACLOperation) bool {
-	if !a.settings.broker && a.config.String("authorizer.class.name") == "" {
+	if a.allowsOnlySuperUsers() {
 		superUsers, _ := security.ParseSuperUsers(a.config.String("super.users")) // validated by package config
 		authorizer := security.Authorizer{SuperUsers: superUsers}
 		return authorizer.SubjectWithGroups(&security.Rules{}, client.Principal, client.Groups).SuperUser()
@@ -142,20 +151,28 @@ func (a *httpAccess) knownHost(name string) bool {
 	return false
 }
 
-// exposesMetrics reports whether a secured node names its topics and groups to anyone who requests /metrics.
-func (a *httpAccess) exposesMetrics() bool {
-	return a.config.String("admin.metrics.authentication") != "required" && a.requiresAuthentication()
+// metricsRequireAuthentication reports whether /metrics needs a credential. Unless a property says otherwise, it follows the API.
+func (a *httpAccess) metricsRequireAuthentication() bool {
+	if chosen := a.config.String("admin.metrics.authentication"); chosen != "" {
+		return chosen == "required"
+	}
+	return a.requiresAuthentication()
 }
 
-// warnIfExposed logs the first scrape without a login of a secured node.
-func (a *httpAccess) warnIfExposed(logger *slog.Logger, metrics http.Handler) http.Handler {
+const scrapeRemedy = "/metrics names topics and groups, so it needs a user with DESCRIBE on the cluster, or admin.metrics.authentication=none"
+
+// scrapeAuthorizer returns admin.Options.MayScrape. In Kafka too, DESCRIBE on the cluster shows the names of all topics (DescribeLogDirs)
+// and groups (ListGroups). The first rejection is logged, because Prometheus shows only the status of a response.
+func (a *httpAccess) scrapeAuthorizer(auth *adminauth.Authenticator, logger *slog.Logger) func(*http.Request) error {
 	var warning sync.Once
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if a.exposesMetrics() {
-			warning.Do(func() {
-				logger.Warn("/metrics names topics and groups without a login: set admin.metrics.authentication=required", "client", r.RemoteAddr)
-			})
+	return func(r *http.Request) error {
+		err := a.authorize(auth, r, kmsg.ACLOperationDescribe)
+		if err == nil || errors.Is(err, security.ErrProviderUnavailable) {
+			return err
 		}
-		metrics.ServeHTTP(w, r)
-	})
+		warning.Do(func() {
+			logger.Warn("metrics scrape rejected", "client", r.RemoteAddr, "reason", err, "remedy", scrapeRemedy)
+		})
+		return fmt.Errorf("%w\n%s", err, scrapeRemedy)
+	}
 }

@@ -32,7 +32,7 @@ func TestProfilesRequireAlterOnCluster(t *testing.T) {
 			path, user, password string
 			want                 int
 		}{
-			{"/healthz", "", "", 200}, {"/metrics", "", "", 200}, {profile, "", "", 401}, {profile, "admin", "wrong", 401}, {profile, "nobody", "x", 401},
+			{"/healthz", "", "", 200}, {profile, "", "", 401}, {profile, "admin", "wrong", 401}, {profile, "nobody", "x", 401},
 			{profile, "alice", "alice-secret", 403}, {profile, "admin", "admin-secret", 200},
 		} {
 			if got := get(n, c.path, c.user, c.password); got != c.want {

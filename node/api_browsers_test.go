@@ -82,22 +82,3 @@ func TestBrowsersConsumeWithCursorsOverGRPCWeb(t *testing.T) {
 		}
 	})
 }
-
-func TestConsumeWithoutDeliveryModeWarnsItsCaller(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		_, u := startAPI(t)
-		u.must("POST /v1/topics/a/records", "hello")
-		for _, mode := range []string{"", "at-most-once"} {
-			grpc, _ := callGRPCWeb(u, v1.RecordServiceConsumeProcedure, false, &v1.ConsumeRequest{Group: "g", Topics: []string{"a"}, UntilEnd: true, Delivery: mode})
-			resp := u.open("POST /v1/groups/h"+mode+"/records?topics=a&untilEnd=true&delivery="+mode, http.NoBody)
-			_, _ = io.Copy(io.Discard, resp.Body)
-			resp.Body.Close()
-			for _, header := range []http.Header{grpc, resp.Header} {
-				if strings.Contains(header.Get("Warning"), "deprecated") != (mode == "") {
-					t.Errorf("delivery %q: %v", mode, header)
-				}
-			}
-		}
-	})
-}

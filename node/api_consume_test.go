@@ -246,29 +246,14 @@ func TestManualCommitDoesNotRequireCommits(t *testing.T) {
 	})
 }
 
-func TestUnacknowledgedConsumeFollowsItsClient(t *testing.T) {
+func TestConsumeNeedsDeliveryMode(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		u := startJobs(t, 1, 10_000)
-		w := startWorker(u, &v1.ConsumeRequest{})
-		for range 300 { // too slow to open its flow-control window
-			<-w.responses
-			time.Sleep(time.Second)
+		u := startJobs(t, 1, 1)
+		for _, text := range []string{"delivery: required", "acknowledged", "cursor", "at-most-once", "manualCommit"} {
+			u.expect("POST /v1/groups/workers/records?topics=jobs&untilEnd=true", "", 400, text)
 		}
-		expectOffsets(u, 0)
-		w.receive(time.Second).expect(t, 300, 9700)
-		time.Sleep(15 * time.Minute)
-		expectOffsets(u, 10_000)
-
-		addJobs(u, 0, 5)
-		w.receive(time.Second).expect(t, 10_000, 5)
-		w.disconnect()
-		expectOffsets(u, 10_000)
-
-		addJobs(u, 0, 995)
-		w = startWorker(u, &v1.ConsumeRequest{}) // a client that never stays long still advances
-		w.receive(2*time.Second).expect(t, 10_000, 1000)
-		w.disconnect()
-		expectOffsets(u, 11_000)
+		startWorker(u, &v1.ConsumeRequest{}).expectEnd("INVALID_REQUEST", false)
+		u.expect("GET /v1/groups/workers", "", 404, "GROUP_ID_NOT_FOUND")
 	})
 }
 
@@ -289,17 +274,17 @@ func TestAtMostOnceCommitsFirst(t *testing.T) {
 func TestConsumeReportsMissingRecords(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		u := startJobs(t, 1, 1)
-		u.must("POST /v1/groups/workers/records?topics=jobs&untilEnd=true", "")
+		u.must("POST /v1/groups/workers/records?topics=jobs&untilEnd=true&delivery=at-most-once", "")
 		trim := func(offset int) {
 			addJobs(u, 0, 10)
 			u.must("POST /v1/topics/jobs/records:delete", fmt.Sprintf(`{"offsets":{"0":%d}}`, offset))
 		}
 		trim(5)
-		startWorker(u, &v1.ConsumeRequest{}).expectEnd("OFFSET_OUT_OF_RANGE", true)
+		startWorker(u, &v1.ConsumeRequest{Delivery: "at-most-once"}).expectEnd("OFFSET_OUT_OF_RANGE", true)
 		expectOffsets(u, 5)
 
 		trim(15)
-		lines := strings.Split(strings.TrimSpace(u.must("POST /v1/groups/workers/records?topics=jobs&untilEnd=true", "")), "\n")
+		lines := strings.Split(strings.TrimSpace(u.must("POST /v1/groups/workers/records?topics=jobs&untilEnd=true&delivery=at-most-once", "")), "\n")
 		if len(lines) != 7 || !strings.Contains(lines[6], "offsets 5 to 14 were deleted") {
 			t.Errorf("a stream with an end: %.200q", lines)
 		}
@@ -479,9 +464,9 @@ func TestInvalidConsumeRequestsAreRejected(t *testing.T) {
 			"delivery=cursor&manualCommit=true":   "cannot be used with manualCommit",
 			"delivery=cursor&window=-1":           "window: expected",
 			"delivery=cursor&ackTimeoutSeconds=1": "ackTimeoutSeconds: expected",
-			"window=10":                           "needs a delivery",
+			"manualCommit=true&window=10":         "needs a delivery",
 			"cursor=abc":                          "malformed",
-			"from=7":                              "a group starts at its committed offsets",
+			"delivery=cursor&from=7":              "a group starts at its committed offsets",
 		} {
 			u.expect("POST /v1/groups/workers/records?topics=jobs&"+query, "", 400, text)
 		}

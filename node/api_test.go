@@ -92,7 +92,7 @@ func fill(u apiUser) {
 	u.t.Helper()
 	u.must("POST /v1/topics", `{"topic":"orders","partitions":2,"configs":{"retention.ms":"100000000"}}`)
 	u.must("POST /v1/records?topic=orders", "{\"partition\":0,\"key\":\"a\",\"value\":\"1\"}\n{\"partition\":1,\"value\":\"/w==\",\"valueEncoding\":\"base64\",\"headers\":[{\"key\":\"h\",\"value\":\"x\"}]}\n")
-	u.must("POST /v1/groups/billing/records?topics=orders&untilEnd=true", "")
+	u.must("POST /v1/groups/billing/records?topics=orders&untilEnd=true&delivery=at-most-once", "")
 	u.must("PATCH /v1/quotas", `{"user":"alice","defaultClientId":true,"set":{"producer_byte_rate":1e6}}`)
 }
 
@@ -149,7 +149,7 @@ func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 			{v1.RecordServiceReadBatchesProcedure, "GET /v1/topics/orders/batches?count=1", "", topic, `"offset":0`},
 			{v1.RecordServiceProduceBatchesProcedure, "POST /v1/batches", `{"topic":"orders","records":[{"value":"x"}]}`, topic, `"failed":[]`},
 			{v1.CursorServicePollProcedure, "POST /v1/groups/polling/records:poll?topics=orders&untilEnd=true", "", topic, "hello"},
-			{v1.RecordServiceConsumeProcedure, "POST /v1/groups/billing/records?topics=orders&untilEnd=true", "", topic, "hello"},
+			{v1.RecordServiceConsumeProcedure, "POST /v1/groups/billing/records?topics=orders&untilEnd=true&delivery=at-most-once", "", topic, "hello"},
 			{v1.GroupServiceListGroupsProcedure, "GET /v1/groups", "", `{"groups":[],`, "billing"},
 			{v1.GroupServiceDescribeGroupsProcedure, "GET /v1/groups/billing", "", group, `"totalLag"`},
 			{v1.GroupServiceResetOffsetsProcedure, "POST /v1/groups/billing/offsets:reset", `{"allTopics":true,"to":"earliest"}`, group, `"executed":true`},

@@ -108,7 +108,7 @@ func TestConsoleEscapesUserContent(t *testing.T) {
 		if policy := resp.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
 			t.Errorf("the policy is %q", policy)
 		}
-		u.must("POST /v1/groups/"+url.PathEscape(evil)+"/records?topics=orders&untilEnd=true", "")
+		u.must("POST /v1/groups/"+url.PathEscape(evil)+"/records?topics=orders&untilEnd=true&delivery=at-most-once", "")
 		for _, path := range []string{
 			"/topics/orders", "/topics/orders?filter=" + url.QueryEscape(evil), "/topics/orders?from=" + url.QueryEscape(evil), "/topics?filter=" + url.QueryEscape(evil),
 			"/topics/orders/groups", "/topics/" + url.PathEscape(evil), "/" + url.PathEscape(evil),

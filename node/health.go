@@ -71,7 +71,6 @@ func (n *Node) startMonitoring(links *link.Service, replicaCheck *replicacheck.S
 	}
 	s.Production = productionChecker{
 		config: n.o.Config, settings: &n.settings, image: n.quorum.Image, policy: n.secret.policy, tls: n.listenerSecurity.tls, access: n.http.access,
-		api: n.http.api,
 	}.run
 	n.metrics.WatchIdentityProviders(s.IdentityProviders)
 	n.metrics.WatchLimits(s.LimitUsage)

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin"
-	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/internal/config"
@@ -27,7 +26,6 @@ type httpListeners struct {
 	admin, restProxy net.Listener
 	registry         registryParts
 	server           *admin.Server                      // nil until the admin listener is served
-	api              *rpc.Server                        // nil until the admin listener is served
 	access           *httpAccess                        // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
 	starting         *startup.Listener                  // the same as admin, if openAdminEarly succeeded
@@ -151,13 +149,13 @@ func (n *Node) serveHTTPListeners() error {
 		return err
 	}
 	auth := authenticators[config.AdminHTTP]
-	h.api = n.newAdminAPI(access)
 	o := admin.Options{
-		Logger: n.log, Metrics: access.warnIfExposed(n.log, n.metrics.Handler()), Alive: n.checkLiveness, Ready: n.checkReadiness, API: h.api,
+		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.checkLiveness, Ready: n.checkReadiness, API: n.newAdminAPI(access),
 		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, SingleSignOn: auth.SingleSignOn(), LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
 		AllowedOrigins: n.o.Config.List("admin.allowed.origins"), PrefixedBytes: n.o.Config.List(prefixedBytesKey),
 		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.icebergCatalogOptions(),
+		MetricsNeedLogin: access.metricsRequireAuthentication, MayScrape: access.scrapeAuthorizer(auth, n.log),
 		MayProfile: func(r *http.Request) error {
 			if !access.requiresAuthentication() {
 				return nil
@@ -169,9 +167,6 @@ func (n *Node) serveHTTPListeners() error {
 		o.LogIn = auth.LogIn
 		o.IssueIcebergToken = auth.CatalogTokenIssuer(n.o.Config.Duration("iceberg.token.lifetime.ms"))
 		o.IcebergTokenUser = auth.CatalogUser
-	}
-	if n.o.Config.String("admin.metrics.authentication") == "required" {
-		o.MayScrape = func(r *http.Request) error { return access.authorize(auth, r, kmsg.ACLOperationDescribe) }
 	}
 	if h.restProxy != nil {
 		o.RESTProxy = true

@@ -517,8 +517,8 @@ func (n *Node) serveController(ctx context.Context) error {
 
 // checkReadiness implements /readyz. It returns an error unless the node is serving.
 func (n *Node) checkReadiness() error {
-	if err := context.Cause(n.ctx); err != nil {
-		return err
+	if n.ctx.Err() != nil {
+		return errStopped // a fatal error may name a topic, and probes need no login
 	}
 	select {
 	case <-n.ready:

@@ -5,9 +5,7 @@ import (
 	"net"
 	"runtime"
 	"slices"
-	"time"
 
-	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/health/production"
@@ -24,7 +22,6 @@ type productionChecker struct {
 	policy   *clusterauth.Policy
 	tls      listenerTLS
 	access   *httpAccess // nil without HTTP listeners
-	api      *rpc.Server // nil without the admin listener
 }
 
 func (p productionChecker) run() *production.Node {
@@ -49,11 +46,8 @@ func (p productionChecker) run() *production.Node {
 	if policy := p.config.String("log.flush.policy"); p.settings.broker && !production.Syncs(policy) {
 		result.Fail(production.FlushPolicy, "log.flush.policy=%s", policy)
 	}
-	if p.api != nil && p.access.exposesMetrics() {
-		result.Fail(production.MetricsAccess, "/metrics needs no login")
-	}
-	if p.api != nil && p.api.ConsumedWithoutDelivery(24*time.Hour) {
-		result.Fail(production.ConsumeMode, "a client has called Consume without a delivery mode")
+	if p.access != nil && p.access.requiresAuthentication() && !p.access.metricsRequireAuthentication() {
+		result.Fail(production.MetricsAccess, "admin.metrics.authentication=none")
 	}
 	p.settings.budget.checkProduction(result)
 	if runtime.GOOS == "darwin" {

@@ -67,7 +67,7 @@ func TestProductionChecksEachListener(t *testing.T) {
 func TestProductionChecksWhatOlderProgramsRelyOn(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		n, o := startOnCall(t, env.NewMem(), "log.flush.policy=never")
+		n, _ := startOnCall(t, env.NewMem(), "log.flush.policy=never")
 		expect := func(n *Node, check string, findings int) {
 			t.Helper()
 			if got := n.monitor.LocalProduction().Findings[check]; len(got) != findings {
@@ -76,11 +76,6 @@ func TestProductionChecksWhatOlderProgramsRelyOn(t *testing.T) {
 		}
 		expect(n, production.FlushPolicy, 1)
 		expect(n, production.MetricsAccess, 0)
-		o.must("POST /v1/topics", `{"topic":"orders"}`)
-		o.must("POST /v1/groups/safe/records?topics=orders&untilEnd=true&delivery=cursor", "")
-		expect(n, production.ConsumeMode, 0)
-		o.must("POST /v1/groups/unsafe/records?topics=orders&untilEnd=true", "")
-		expect(n, production.ConsumeMode, 1)
 
 		for authentication, findings := range map[string]int{"none": 1, "required": 0} {
 			secured := startNode(t, env.NewMem(), "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -91,9 +91,6 @@ func (s recordService) consume(ctx context.Context, req *v1.ConsumeRequest, stre
 	if err := c.join(); err != nil {
 		return err
 	}
-	if req.Delivery == "" && !req.ManualCommit {
-		s.s.warnOfNoDelivery(ctx, user, req.Group)
-	}
 	form := c.newForm()
 	leave := sync.OnceValue(func() error {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
@@ -129,6 +126,9 @@ func checkConsumeRequest(req *v1.ConsumeRequest) error {
 		return invalid("topics: the first request must list between 1 and %d", maxNames)
 	case len(req.Commit) > 0:
 		return invalid("commit: not allowed in the first request")
+	case req.Delivery == "" && !req.ManualCommit:
+		return invalid("delivery: required since release 0.10.0. Set it to %s (return each cursor on the stream), %s (present the last cursor in the next call) "+
+			"or %s (a failing client loses records), or set manualCommit", deliveryAcknowledged, deliveryCursor, deliveryAtMostOnce)
 	case req.ManualCommit && (req.Count > 0 || req.UntilEnd || req.Delivery != ""):
 		return invalid("count, untilEnd, delivery and cursor cannot be used with manualCommit")
 	case req.Count < 0:
@@ -220,13 +220,10 @@ func (c *consumeCall) newForm() consumeForm {
 	}
 	// A slow client opens its flow-control window rarely. Ending its stream for that would make it start over for ever.
 	budget.Of(c.ctx).AllowSlowWrites(func() bool { return c.ctx.Err() == nil && !c.memory.BlocksOthers() })
-	switch {
-	case c.req.Delivery == deliveryAcknowledged:
-		return &acknowledgedForm{consumeCall: c}
-	case c.req.ManualCommit:
+	if c.req.ManualCommit {
 		return &manualForm{consumeCall: c}
 	}
-	return &estimatedForm{consumeCall: c}
+	return &acknowledgedForm{consumeCall: c}
 }
 
 func (c *consumeCall) close(ctx context.Context) error { return c.consumer.Close(ctx) }

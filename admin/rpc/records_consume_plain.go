@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
-// The clients of the forms in this file, and of estimatedForm, get nothing but records.
+// The clients of the forms in this file get nothing but records.
 
 // atMostOnceForm commits records before it sends them.
 type atMostOnceForm struct{ *consumeCall }

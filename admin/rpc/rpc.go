@@ -16,7 +16,6 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -86,8 +85,6 @@ type Server struct {
 	streams *budget.Pool
 	ending  context.Context
 	end     context.CancelFunc
-
-	noDeliveryLogged atomic.Pointer[time.Time]
 }
 
 // maxStreams limits the concurrent streams of all principals: each has clients and records of its own.

@@ -25,7 +25,7 @@ var apiChanges = map[protoreflect.Name]struct {
 	"AlterConfigs":          {"PATCH /v1/configs/{kind}", `{"kind":"broker","name":"1","set":{"log.retention.ms":"80000000"}}`, 200},
 	"AlterQuotas":           {"PATCH /v1/quotas", `{"user":"alice","clientId":"etl","set":{"producer_byte_rate":2000000}}`, 200},
 	"AlterTopic":            {"PATCH /v1/topics/{topic}", `{"topic":"orders","configs":{"retention.ms":"70000000"}}`, 200},
-	"Consume":               {"POST /v1/groups/{group}/records?topics=other&untilEnd=true", `{"group":"audit"}`, 200},
+	"Consume":               {"POST /v1/groups/{group}/records?topics=other&untilEnd=true&delivery=at-most-once", `{"group":"audit"}`, 200},
 	"CreateTopic":           {"POST /v1/topics", `{"topic":"payments"}`, 200},
 	"DeleteGroups":          {"DELETE /v1/groups/{groups}", `{"groups":"obsolete"}`, 200},
 	"DeleteOffsets":         {"POST /v1/groups/{group}/offsets:delete", `{"group":"audit","topics":"orders:0"}`, 200},

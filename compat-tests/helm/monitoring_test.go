@@ -137,3 +137,33 @@ func TestDashboardConfigMap(t *testing.T) {
 		t.Errorf("%d panels, %v", len(board.Panels), err)
 	}
 }
+
+func TestServiceMonitorOfSecuredClusterNeedsLogin(t *testing.T) {
+	t.Parallel()
+	const (
+		anonymous   = "serviceMonitor: {enabled: true}\n"
+		password    = "serviceMonitor: {enabled: true, basicAuth: {username: {name: prometheus, key: username}}}\n"
+		certificate = "serviceMonitor: {enabled: true, tlsConfig: {cert: {secret: {name: prometheus, key: user.crt}}}}\n"
+		sasl        = "sasl: {secretName: users}\n"
+		tls         = "tls: {secretName: certs}\n"
+		mutual      = "listeners: {apps: {port: 9096, authentication: mtls}}\n"
+		dedicated   = "controllers: {dedicated: true}\nbrokers: {replicas: 3}\n"
+	)
+	for values, want := range map[string]string{
+		anonymous + tls:             "",
+		anonymous + dedicated:       "",
+		anonymous + tls + sasl:      "serviceMonitor.basicAuth",
+		anonymous + tls + mutual:    "serviceMonitor.basicAuth",
+		anonymous + tls + dedicated: "serviceMonitor.basicAuth",
+		anonymous + sasl + "config: {admin.metrics.authentication: none}":    "",
+		anonymous + tls + "config: {admin.metrics.authentication: required}": "serviceMonitor.basicAuth",
+		password + sasl:       "needs HTTPS",
+		password + tls + sasl: "",
+		password + tls + sasl + "admin: {passwordLogin: false}": "admin.passwordLogin",
+		certificate + tls + mutual:                              "",
+	} {
+		if _, err := tryRender(t, values); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", values, err, want)
+		}
+	}
+}

@@ -76,7 +76,7 @@ rack: {enabled: true}
 schemaRegistry: {enabled: true}
 serviceAccount: {create: true, annotations: {role: storage}}
 networkPolicy: {enabled: true, admin: [{namespaceSelector: {matchLabels: {team: operations}}}]}
-serviceMonitor: {enabled: true}
+serviceMonitor: {enabled: true, basicAuth: {username: {name: prometheus, key: username}, password: {name: prometheus, key: password}}}
 prometheusRule: {enabled: true}
 objectStore: {url: "file:///mnt/store", secretName: store}
 tieredStorage: {enabled: true}

@@ -71,7 +71,7 @@ func start(t *testing.T) *server {
 		s.must(t, "ADMIN POST /v1/topics", `{"topic":"`+topic+`"}`)
 		s.must(t, "ADMIN POST /v1/topics/"+topic+"/records", strings.Repeat("v", 100_000))
 	}
-	s.must(t, "ADMIN POST /v1/groups/billing/records?topics=orders&untilEnd=true", "")
+	s.must(t, "ADMIN POST /v1/groups/billing/records?topics=orders&untilEnd=true&delivery=at-most-once", "")
 	s.must(t, "ADMIN POST /v1/topics", `{"topic":"lake","configs":{"iceberg.mode":"key_value"}}`)
 	s.must(t, "REGISTRY POST /subjects/orders-value/versions", `{"schema":"{\"type\":\"record\",\"name\":\"r\",\"fields\":[]}"}`)
 	return s

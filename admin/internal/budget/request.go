@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/internal/network/socket"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -112,16 +111,6 @@ func (r *Request) Failure() error {
 func (r *Request) AllowSlowWrites(allowed func() bool) {
 	if r != nil {
 		r.slowWrites.Store(&allowed)
-	}
-}
-
-// maxUnsentBytes is enough to keep a connection busy.
-const maxUnsentBytes = 64 << 10
-
-// LimitUnsent makes the writes of the request's connection wait for a slow client early, if that is a TCP connection.
-func (r *Request) LimitUnsent() {
-	if r != nil {
-		_ = socket.LimitUnsent(r.conn.conn, maxUnsentBytes) // otherwise they only wait later
 	}
 }
 

@@ -291,7 +291,8 @@ serviceMonitor:
   interval: 15s
   # As in a ServiceMonitor endpoint. Empty: trust the CA of tls.
   tlsConfig: {}
-  # For admin.metrics.authentication=required.
+  # As in a ServiceMonitor endpoint: a user with DESCRIBE on the cluster. A secured cluster needs this or a client certificate in tlsConfig,
+  # unless config has admin.metrics.authentication: none.
   basicAuth: {}
   labels: {}
   # The value of the target label `cluster`. Empty: NAMESPACE/NAME.

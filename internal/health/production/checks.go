@@ -15,7 +15,6 @@ const (
 	Voters         = "voters"
 	UnsafeSettings = "unsafe_settings"
 	FlushPolicy    = "flush_policy"
-	ConsumeMode    = "consume_mode"
 	Authentication = "authentication"
 	MetricsAccess  = "metrics_access"
 	Authorization  = "authorization"
@@ -91,12 +90,6 @@ var checks = []Check{
 		Fix:         "Set `log.flush.policy=adaptive`, or remove it. Remove `flush.policy` and `flush.ms` from the topic.",
 	},
 	{
-		Name: ConsumeMode, Title: "Delivery mode", Manual: "delivery.md#clients-without-acknowledgements",
-		Requirement: "No client of the HTTP or gRPC API has called `Consume` without a delivery mode in the last day, since its node started.",
-		Why:         "The server then guesses what the client has processed, so a client that fails can lose records.",
-		Fix:         "Set `delivery` to `acknowledged` or `cursor`. The node's log names the group and the client.",
-	},
-	{
 		Name: Authentication, Title: "Authentication", Manual: "security.md#client-authentication",
 		Requirement: "Every Kafka and HTTP listener requires a credential, and none accepts unsigned OAUTHBEARER tokens.",
 		Why:         "Any program that reaches an open listener can read, write and delete data, unless ACLs deny it.",
@@ -107,7 +100,7 @@ var checks = []Check{
 		Name: MetricsAccess, Title: "Access to metrics", Manual: "monitoring.md",
 		Requirement: "`/metrics` needs a login on every node whose API needs one.",
 		Why:         "Metrics name all topics and groups, whatever the ACLs allow.",
-		Fix:         "Give the scraper a user with DESCRIBE on the cluster, and set `admin.metrics.authentication=required` on all nodes.",
+		Fix:         "Give the scraper a user with DESCRIBE on the cluster, and remove `admin.metrics.authentication=none` from all nodes.",
 	},
 	{
 		Name: Authorization, Title: "Authorization", Manual: "security.md#set-up-tls-scram-and-acls",

@@ -9,7 +9,7 @@ import (
 
 // NodeChecks are the checks that need a result from every node.
 var NodeChecks = []string{
-	Replication, MinISR, Racks, UnsafeSettings, FlushPolicy, ConsumeMode, Authentication, MetricsAccess, Authorization, TLS, ClusterSecret, Memory, OpenFiles, Preview,
+	Replication, MinISR, Racks, UnsafeSettings, FlushPolicy, Authentication, MetricsAccess, Authorization, TLS, ClusterSecret, Memory, OpenFiles, Preview,
 }
 
 // Node is what a node has found in its own configuration.

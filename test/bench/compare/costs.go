@@ -46,7 +46,7 @@ var (
 
 // authorizingCommand leaves what has no ACL open to everybody, so that the first ones can be made.
 var authorizingCommand = streambusCommand("--set", "log.flush.policy=never", "--set", "allow.everyone.if.no.acl.found=true",
-	"--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	"--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", openMetrics)
 
 // addACLs makes 10,000: 100 users may use the topics of 100 prefixes. The load's user and prefix are among them.
 func addACLs(ctx context.Context, p place) error {

@@ -41,7 +41,7 @@ func (s *scene) command(side string) func(settings, place) *exec.Cmd {
 		}
 		return withoutListen(streambusCommand(append(args,
 			"--set", "listeners=PLAINTEXT://"+p.address(0)+",SASL_SSL://"+p.address(3), "--set", "sasl.enabled.mechanisms=PLAIN",
-			"--set", "ssl.keystore.type=PEM", "--set", "ssl.keystore.location="+s.identity.file,
+			"--set", "ssl.keystore.type=PEM", "--set", "ssl.keystore.location="+s.identity.file, "--set", openMetrics,
 			"--set", `listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bench="secret";`,
 		)...)(with, p))
 	}

@@ -194,6 +194,9 @@ func (r *running) settled(ctx context.Context, quiet time.Duration) (int64, erro
 	return 0, err
 }
 
+// openMetrics is the property that lets metric read a secured broker.
+const openMetrics = "admin.metrics.authentication=none"
+
 // metric sums up the samples of one name on a StreamBus broker's /metrics page.
 func (r *running) metric(ctx context.Context, name string) (sum float64, err error) {
 	sums, err := r.metrics(ctx, name)

@@ -86,7 +86,7 @@ func secureProperties(certificate string) []string {
 }
 
 func secureStreamBus(s settings, p place) *exec.Cmd {
-	args := []string{"--add-scram", user, "--set", "listeners=SASL_SSL://" + p.address(0), "--set", "log.flush.policy=never"}
+	args := []string{"--add-scram", user, "--set", "listeners=SASL_SSL://" + p.address(0), "--set", "log.flush.policy=never", "--set", openMetrics}
 	for _, property := range secureProperties(s.identity.file) {
 		args = append(args, "--set", property)
 	}

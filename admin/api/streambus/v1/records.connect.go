@@ -104,9 +104,9 @@ var (
 type RecordServiceClient interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest) (RecordServiceReadClientStream, error)
-	// Produce writes records and responds when all are acknowledged or have failed.
+	// Produce writes records and responds when all are acknowledged or have failed. The call fails if no record is acknowledged.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
-	// ProduceStream writes a stream of records and acknowledges each, possibly out of order.
+	// ProduceStream writes a stream of records and acknowledges each, possibly out of order. If any has failed, it ends with an error that counts them.
 	ProduceStream(context.Context) (RecordServiceProduceStreamClientStream, error)
 	// ReadBatches is Read with up to 1,000 records in a message, which is many times as fast.
 	ReadBatches(context.Context, *ReadRequest) (RecordServiceReadBatchesClientStream, error)
@@ -279,9 +279,9 @@ func (s RecordServiceConsumeClientStream) Close() error {
 type RecordServiceHandler interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest, RecordServiceReadServerStream) error
-	// Produce writes records and responds when all are acknowledged or have failed.
+	// Produce writes records and responds when all are acknowledged or have failed. The call fails if no record is acknowledged.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
-	// ProduceStream writes a stream of records and acknowledges each, possibly out of order.
+	// ProduceStream writes a stream of records and acknowledges each, possibly out of order. If any has failed, it ends with an error that counts them.
 	ProduceStream(context.Context, RecordServiceProduceStreamServerStream) error
 	// ReadBatches is Read with up to 1,000 records in a message, which is many times as fast.
 	ReadBatches(context.Context, *ReadRequest, RecordServiceReadBatchesServerStream) error

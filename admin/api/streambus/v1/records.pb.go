@@ -1105,8 +1105,7 @@ type ConsumeRequest struct {
 	//   - acknowledged: the client sends each cursor back when it has processed the records before it, or sends offsets in commit.
 	//   - cursor: for clients that cannot send during a response. The response ends early, and the next call presents its last cursor.
 	//   - at-most-once: records are committed before they are sent.
-	// If empty and without manual_commit, the server estimates the client's progress, so a client that fails can lose records. That is
-	// deprecated, and the response has a Warning header.
+	// Required, unless the request has manual_commit or a cursor, or is one of Poll.
 	Delivery string `protobuf:"bytes,11,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	// Maximum number of unacknowledged records: 500 by default, and at most 100,000.
 	Window int32 `protobuf:"varint,12,opt,name=window,proto3" json:"window,omitempty"`

@@ -44,6 +44,32 @@ Each has its own label `job`, because all of them have the series `up` and `proc
 {{- end }}
 {{- end }}
 
+{{/*
+Not empty if a node requires a login for /metrics. A dedicated controller does not know whether the brokers' TLS listeners
+require client certificates, so it assumes that they do.
+*/}}
+{{- define "streambus.metricsNeedLogin" -}}
+{{- $chosen := get .Values.config "admin.metrics.authentication" | toString }}
+{{- if $chosen }}{{ if ne $chosen "none" }}true{{ end }}
+{{- else if or .Values.sasl.secretName (get .Values.config "authorizer.class.name") (include "streambus.anyMutualTLS" .) }}true
+{{- else if include "streambus.dedicated" . }}{{ range include "streambus.listeners" . | fromYamlArray }}{{ if .tls }}true{{ end }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Rejects a ServiceMonitor whose scrapes the nodes would reject. */}}
+{{- define "streambus.validateScrapeLogin" -}}
+{{- if include "streambus.metricsNeedLogin" . }}
+{{- $monitor := .Values.serviceMonitor }}
+{{- $password := and $monitor.basicAuth (ne (toString .Values.admin.passwordLogin) "false") }}
+{{- $open := "or open /metrics to anyone with admin.metrics.authentication: none in config" }}
+{{- if ne (include "streambus.adminScheme" .) "HTTPS" }}
+{{- fail (printf "serviceMonitor: /metrics needs a login, which needs HTTPS. Enable tls and admin.tls, %s" $open) }}
+{{- else if not (or $password ($monitor.tlsConfig).cert ($monitor.tlsConfig).certFile) }}
+{{- fail (printf "serviceMonitor: /metrics needs a user with DESCRIBE on the cluster. Set serviceMonitor.basicAuth (needs admin.passwordLogin) or a client certificate in serviceMonitor.tlsConfig, %s" $open) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The label matchers that limit the alerts to this release. Empty if the chart does not know how it is scraped. */}}
 {{- define "streambus.alertSelector" -}}
 {{- if .Values.prometheusRule.selector }}

@@ -2,6 +2,7 @@
 {{- define "streambus.validate" -}}
 {{- $v := .Values }}
 {{- include "streambus.validateListeners" . }}
+{{- if $v.serviceMonitor.enabled }}{{ include "streambus.validateScrapeLogin" . }}{{ end }}
 {{- if include "streambus.dedicated" . }}
 {{- if lt (int $v.brokers.replicas) (include "streambus.minBrokers" . | int) }}
 {{- fail (printf "with controllers.dedicated, brokers.replicas is the number of brokers: set it to at least %s" (include "streambus.minBrokers" .)) }}
