@@ -135,6 +135,30 @@ func TestUnionBranchesAreChosenByTagOrOrder(t *testing.T) {
 	}
 }
 
+func TestKeysOfBareMapsMayBeNamesOfBranches(t *testing.T) {
+	union := mustParse(t, Avro, `["int",{"type":"fixed","name":"shop.Code","size":1},
+		{"type":"map","values":["int","string",{"type":"record","name":"shop.Empty","fields":[]}]}]`)
+	for text, want := range map[string]string{
+		`{"Code":"a"}`: "\x02a", `{"Code":1}`: "\x04\x02\x08Code\x00\x02\x00", `{"Code":"ab"}`: "\x04\x02\x08Code\x02\x04ab\x00",
+		`{"int":1}`: "\x00\x02", `{"int":{"Empty":{}}}`: "\x04\x02\x06int\x04\x00",
+	} {
+		if data, err := union.Encode([]byte(text), ""); err != nil || string(data) != want {
+			t.Errorf("%s is encoded as %q, want %q: %v", text, data, want, err)
+		}
+	}
+}
+
+func TestInexactDecimalsDoNotBecomeDefaults(t *testing.T) {
+	order := mustParse(t, Avro, `["null",{"type":"record","name":"Order","fields":[{"name":"prices","default":[],
+		"type":{"type":"array","items":["null",{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}]}}]}]`)
+	for price, valid := range map[string]bool{"99.99": true, "-99.990": true, "1.234": false, "100": false, "-100": false} {
+		data, err := order.Encode([]byte(`{"prices":[null,`+price+`]}`), "")
+		if (err == nil) != valid || (err != nil && !strings.Contains(err.Error(), "field prices")) {
+			t.Errorf("%s is encoded as %x: %v", price, data, err)
+		}
+	}
+}
+
 func TestExamplesMatchTheirSchemas(t *testing.T) {
 	avro, protobuf, json := editedSchemas(t)
 	equal(t, "messages", fmt.Sprint(protobuf.Messages()), "[shop.Order shop.Order.Line]")

@@ -84,8 +84,7 @@ func decimalNumber(n *node, encoded string) any {
 		unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(raw))))
 	}
 	scale := n.intProperty("scale")
-	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
-	return json.Number(new(big.Rat).SetFrac(unscaled, unit).FloatString(scale))
+	return json.Number(new(big.Rat).SetFrac(unscaled, powerOfTen(scale)).FloatString(scale))
 }
 
 // replaceDecimals replaces the strings that stand for decimals within a JSON value of type n. It modifies the value.

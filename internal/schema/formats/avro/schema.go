@@ -116,7 +116,7 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 	if err := codec.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
 		return nil, err
 	}
-	if err := checkFinite(tree, value); err != nil {
+	if err := cmp.Or(checkFinite(tree, value), checkPrecision(s.root, value)); err != nil {
 		return nil, err
 	}
 	data, err := codec.Encode(value)

@@ -4,7 +4,10 @@ package avro
 // map. The library knows no simple names and picks the record that an object resembles most, so Encode gives it explicit tags.
 
 import (
+	"encoding/json"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/streambus/streambus/internal/schema/formats/jsontree"
 )
@@ -91,12 +94,30 @@ func (n *node) taggedBranch(object jsontree.Object) *node {
 	if len(named) != 1 {
 		return nil
 	}
-	// The key may also be a field of a bare record, or a key of a bare map.
-	branch := named[0]
-	if !branch.hasShapeOf(value) && slices.Contains([]kind{kindRecord, kindMap, kindArray, kindEnum}, branch.kind) {
-		return nil
+	// The key may also be a field of a bare record, or a key of a bare map, which must not be replaced with a full tag.
+	if branch := named[0]; branch.mayBeTagOf(value) || !slices.ContainsFunc(n.branches, (*node).isObject) {
+		return branch
 	}
-	return branch
+	return nil
+}
+
+// mayBeTagOf reports whether a branch can hold the value after its name. The library checks the range of a number or a date.
+func (n *node) mayBeTagOf(value any) bool {
+	isNumeric := n.kind == "int" || n.kind == "long" || n.kind == "float" || n.kind == "double"
+	switch v := value.(type) {
+	case nil:
+		return n.kind == "null" || n.kind == "float" || n.kind == "double" // checkFinite rejects a null float
+	case bool:
+		return n.kind == "boolean"
+	case json.Number:
+		return isNumeric || n.isDecimal() || n.logicalType() == "big-decimal"
+	case string:
+		if n.kind == kindFixed { // a character for each byte
+			return int64(utf8.RuneCountInString(v)) == n.size && !strings.ContainsFunc(v, func(r rune) bool { return r > 0xff })
+		}
+		return isNumeric || n.hasShapeOf(v)
+	}
+	return n.hasShapeOf(value)
 }
 
 // hasShapeOf reports whether a string, array or object may be a value of the type. It does not look at nested values.
