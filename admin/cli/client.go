@@ -166,8 +166,6 @@ func SharedOptions(timeout time.Duration) []kgo.Opt {
 	// The default producer options cannot fail. Topics are auto-created only for producers, not whenever a request names them.
 	producing, _ := producerOptions(NewProduceOptions(""))
 	return append(producing,
-		// No compression, as an empty list: derived clients share the list, and kgo.NewClient writes to its elements.
-		kgo.ProducerBatchCompression(),
 		kgo.ProducerLinger(0), kgo.MaxBufferedBytes(sharedBuffer),
 		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout),
 		kgo.FetchMaxBytes(sharedFetch), kgo.FetchMaxPartitionBytes(sharedFetch/2), kgo.MaxConcurrentFetches(4),

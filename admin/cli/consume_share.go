@@ -95,11 +95,7 @@ func (s *shareConsumer) run(ctx context.Context) error {
 			s.client.MarkAcks(kgo.AckRelease)
 			return ctx.Err()
 		}
-		err := restoreTimestamps(ctx, s.client, fetches)
-		if err == nil {
-			err = s.deliver(fetches)
-		}
-		if err != nil {
+		if err := s.deliver(fetches); err != nil {
 			s.client.MarkAcks(kgo.AckRelease)
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,7 +14,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestTimestampsBeyondTheClientsRange(t *testing.T) {
+func TestTimestampsAfter2262(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	client, err := kgo.NewClient(kgo.SeedBrokers(target.Bootstrap...))
 	if err != nil {
@@ -49,10 +48,20 @@ func TestTimestampsBeyondTheClientsRange(t *testing.T) {
 	if got := strings.Fields(consume(t, target, consuming)); !slices.Equal(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	shared := &kgo.Record{Topic: "a", Offset: 2, Timestamp: time.Unix(0, 1)} // as a share consumer gets it
-	err = restoreTimestamps(t.Context(), client, kgo.Fetches{{Topics: []kgo.FetchTopic{{Partitions: []kgo.FetchPartition{{Records: []*kgo.Record{shared}}}}}}})
-	if got := fmt.Sprint(shared.Timestamp.UnixMilli()); err != nil || got != want[2] {
-		t.Errorf("fetched again: %s, %v", got, err)
+	earliest := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+	}}}
+	if _, err := earliest.RequestWith(t.Context(), client); err != nil {
+		t.Fatal(err)
+	}
+	sharing := ConsumeGroupOptions{Group: "workers"}
+	sharing.Topics = []string{"a"}
+	sharing.Template = consuming.Template
+	sharing.Count = 5
+	var out strings.Builder
+	if _, err := ConsumeShare(t.Context(), target, sharing, &out); err != nil || !slices.Equal(strings.Fields(out.String()), want) {
+		t.Errorf("a share consumer got %q, want %s: %v", &out, want, err)
 	}
 	o := NewProduceOptions("a")
 	o.Input = InputJSON

@@ -19,7 +19,7 @@ import (
 
 const maxRecords = 10_000 // in one request
 
-// maxTimestamp is the last millisecond that the Kafka client can represent, in the year 2262.
+// maxTimestamp is the last millisecond that delivery.CheckTimestamp accepts, in the year 2262.
 const maxTimestamp = math.MaxInt64 / int64(time.Millisecond)
 
 type produceBody struct {

@@ -108,6 +108,9 @@ func (s *settings) fetchOptions() (opts []kgo.Opt) {
 		"fetch.min.bytes": kgo.FetchMinBytes, "fetch.max.bytes": kgo.FetchMaxBytes, "max.partition.fetch.bytes": kgo.FetchMaxPartitionBytes,
 	} {
 		if n, ok := s.number(name, 0, maxRequestBytes); ok {
+			if name != "fetch.min.bytes" {
+				n = max(n, 1) // franz-go rejects 0. A broker returns one batch for both.
+			}
 			opts = append(opts, option(int32(n)))
 		}
 	}

@@ -79,6 +79,7 @@ func TestClientPropertiesReachTheBroker(t *testing.T) {
 		return nil, nil, false
 	})
 	file := write(t, "client.properties", "enable.idempotence=false", "session.timeout.ms=44000", "fetch.max.wait.ms=77", "client.rack=east",
+		"fetch.max.bytes=0", "max.partition.fetch.bytes=0",
 		"partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor")
 	var out bytes.Buffer
 	args := []string{"--broker-list", address, "--topic", "orders", "--command-config", file, "--request-timeout-ms", "33000", "--batch-size", "0"}

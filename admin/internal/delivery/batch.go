@@ -18,7 +18,6 @@ const (
 	batchMagicAt     = 16
 	batchCRCEnd      = 21 // the CRC covers the bytes after this
 	batchHeaderBytes = 61
-	logAppendTimeBit = 0x08
 	transactionalBit = 0x10
 	controlBit       = 0x20
 )

@@ -1,12 +1,11 @@
 package delivery
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -58,14 +57,12 @@ type batchDecoder struct {
 	decompressor kgo.Decompressor
 
 	header    kmsg.RecordBatch
-	hasHeader bool   // false for the older formats that Apache Kafka may hold, which it has validated
-	records   []byte // decompressed
+	hasHeader bool // false for the older formats that Apache Kafka may hold, which it has validated
 }
 
 // decode returns the records of a batch from an offset on, and the position after them.
 func (d *batchDecoder) decode(batch []byte, from int64, aborted bool) (_ []*kgo.Record, end int64, err error) {
 	d.header, d.hasHeader = readHeader(batch)
-	d.records = d.header.Records
 	if aborted {
 		if uint32(d.header.CRC) != crc32.Checksum(batch[batchCRCEnd:], castagnoli) {
 			return nil, from, d.unreadable(errChecksum)
@@ -74,10 +71,8 @@ func (d *batchDecoder) decode(batch []byte, from int64, aborted bool) (_ []*kgo.
 	}
 	d.opts.Offset = from
 	decoded, end := kgo.ProcessFetchPartition(d.opts, &kmsg.FetchResponseTopicPartition{Partition: d.opts.Partition, RecordBatches: batch}, d, nil)
-	if decoded.Err == nil && d.hasHeader && slices.ContainsFunc(decoded.Records, MayHaveOverflowed) {
-		decoded.Err = d.restoreTimestamps(decoded.Records)
-	}
-	return decoded.Records, end, decoded.Err
+	// kgo wraps the cause in advice to call its SetOffsets.
+	return decoded.Records, end, cmp.Or(errors.Unwrap(decoded.Err), decoded.Err)
 }
 
 func readHeader(batch []byte) (header kmsg.RecordBatch, ok bool) {
@@ -94,43 +89,29 @@ func (d *batchDecoder) unreadable(cause error) error {
 }
 
 // Decompress implements kgo.Decompressor, and compares the records with the batch's header. With message.validation=sampled, the broker may
-// not have done that. kgo would move to the offset that a record claims, drop records beyond the count, and fetch a batch with too few
-// records for ever, all without an error.
-func (d *batchDecoder) Decompress(src []byte, codec kgo.CompressionCodecType) (_ []byte, err error) {
-	d.records, err = d.decompressor.Decompress(src, codec)
+// not have done that. kgo checks their number, but trusts their offsets.
+func (d *batchDecoder) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	records, err := d.decompressor.Decompress(src, codec)
 	if !d.hasHeader {
-		return d.records, err
+		return records, err
 	}
 	if err == nil {
-		err = d.visitRecords(func(_, _ int64) {})
+		err = d.checkRecords(records)
 	}
 	if err != nil {
 		return nil, d.unreadable(err)
 	}
-	return d.records, nil
+	return records, nil
 }
 
-// restoreTimestamps replaces the timestamps of decoded records with the stored ones: see MayHaveOverflowed.
-func (d *batchDecoder) restoreTimestamps(records []*kgo.Record) error {
-	if d.header.Attributes&logAppendTimeBit != 0 {
-		return nil
-	}
-	return d.visitRecords(func(offset, timestamp int64) {
-		if len(records) > 0 && records[0].Offset == offset {
-			records[0].Timestamp = time.UnixMilli(timestamp)
-			records = records[1:]
-		}
-	})
-}
-
-// visitRecords checks the encoding, the number and the offsets of the records.
-func (d *batchDecoder) visitRecords(visit func(offset, timestamp int64)) error {
-	all := kbin.Reader{Src: d.records}
+// checkRecords checks the encoding, the number and the offsets of the records.
+func (d *batchDecoder) checkRecords(records []byte) error {
+	all := kbin.Reader{Src: records}
 	previous := int32(-1)
 	for range d.header.NumRecords {
 		record := kbin.Reader{Src: all.VarintBytes()}
-		record.Int8() // attributes
-		timestamp := d.header.FirstTimestamp + record.Varlong()
+		record.Int8()    // attributes
+		record.Varlong() // timestamp
 		delta := record.Varint()
 		record.VarintBytes() // key
 		record.VarintBytes() // value
@@ -141,7 +122,6 @@ func (d *batchDecoder) visitRecords(visit func(offset, timestamp int64)) error {
 			return errRecordsMismatch
 		}
 		previous = delta
-		visit(d.header.FirstOffset+int64(delta), timestamp)
 	}
 	if len(all.Src) > 0 {
 		return errRecordsMismatch

@@ -29,7 +29,8 @@ func TestConsumerStopsAtAnUnreadableBatchWithAnError(t *testing.T) {
 		if got := read(0); len(got.records) != 3 || got.end != 3 || got.err != nil {
 			t.Errorf("before %s: %d records up to %d, %v", name, len(got.records), got.end, got.err)
 		}
-		if got := read(3); len(got.records) != 0 || got.end != 3 || got.err == nil || !strings.Contains(got.err.Error(), "offsets 3 to 5") {
+		if got := read(3); len(got.records) != 0 || got.end != 3 || got.err == nil || !strings.Contains(got.err.Error(), "offsets 3 to 5") ||
+			strings.Contains(got.err.Error(), "SetOffsets") {
 			t.Errorf("at %s: %d records up to %d, %v", name, len(got.records), got.end, got.err)
 		}
 		if got := read(6); len(got.records) != 3 || got.end != 9 || got.err != nil {
@@ -38,7 +39,7 @@ func TestConsumerStopsAtAnUnreadableBatchWithAnError(t *testing.T) {
 	}
 }
 
-func TestOverflowedTimestampsAreRestoredBeforeAnUnreadableBatch(t *testing.T) {
+func TestLargeTimestampsAreKeptBeforeAnUnreadableBatch(t *testing.T) {
 	const micros = 1_700_000_000_000_000
 	f := fetcher{decompressor: kgo.DefaultDecompressor()}
 	for name, bad := range badbatch.Unreadable(5) {
