@@ -79,6 +79,7 @@ func TestOtherOriginsCannotChangeStateWithGET(t *testing.T) {
 		{s.http, "/debug/pprof/trace", true},
 		{s.http, "/debug/pprof/mutex?seconds=1", true},
 		{s.http, "/debug/pprof/heap?gc=1", true},
+		{s.http, "/debug/pprof/goroutineleak", true},
 		{s.http, "/debug/pprof/goroutine?debug=1", false},
 	} {
 		for _, sender := range senders {

@@ -7,14 +7,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // TestMain fails the package if goroutines of a broker outlive the tests that started it. A bubble checks that itself, so this is for
-// the tests on real sockets.
+// the tests on real sockets. Any other goroutine fails it if it can never resume.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
-		if left := leftGoroutines(); left != "" {
+		if left := leftGoroutines() + testwait.LeakedGoroutines(); left != "" {
 			fmt.Fprintf(os.Stderr, "goroutines are left:\n%s\n", left)
 			code = 1
 		}

@@ -84,7 +84,7 @@ func TestSupportBundleHasNoSecrets(t *testing.T) {
 	files := unpack(t, path)
 	for _, name := range []string{
 		"cluster.json", "topics.json", "configs-brokers.json", "node-1/metrics.txt", "node-1/history.json", "node-1/log.txt", "node-1/slow-requests.json",
-		"node-1/heap.pprof", "node-1/cpu.pprof", "node-1/goroutine.txt",
+		"node-1/heap.pprof", "node-1/cpu.pprof", "node-1/goroutine.txt", "node-1/goroutineleak.txt",
 	} {
 		if len(files["streambus-bundle/"+name]) == 0 {
 			t.Errorf("%s is missing or empty", name)

@@ -85,7 +85,7 @@ func TestConsoleServesDiagnosticBundle(t *testing.T) {
 			}
 			found[f.Name] = true
 		}
-		for _, name := range []string{"cluster.json", "node-1/log.txt", "node-1/heap.pprof"} {
+		for _, name := range []string{"cluster.json", "node-1/log.txt", "node-1/heap.pprof", "node-1/goroutineleak.txt"} {
 			if !found["streambus-bundle/"+name] {
 				t.Errorf("%s is not among %v", name, found)
 			}

@@ -17,7 +17,7 @@ func (n *Node) diagnose() func(ctx context.Context, profile time.Duration) map[s
 		if h, ok := n.log.Handler().(*recent.Handler); ok {
 			files["log.txt"] = h.Lines()
 		}
-		for name, debug := range map[string]int{"goroutine": 1, "heap": 0, "mutex": 0, "block": 0} {
+		for name, debug := range map[string]int{"goroutine": 1, "goroutineleak": 1, "heap": 0, "mutex": 0, "block": 0} {
 			var b bytes.Buffer
 			suffix := ".pprof"
 			if debug > 0 {

@@ -23,6 +23,7 @@ func checkLeaks(t *testing.T) {
 	goroutines := runtime.NumGoroutine()
 	descriptors := countDescriptors(t)
 	t.Cleanup(func() {
+		defer checkLeakProfile(t)
 		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // finalizers would close leaked files
 		for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			if runtime.NumGoroutine() <= goroutines && countDescriptors(t) <= descriptors {
@@ -33,6 +34,15 @@ func checkLeaks(t *testing.T) {
 		must(t, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
 		t.Errorf("leaked %d goroutines and %d descriptors\n%s", runtime.NumGoroutine()-goroutines, countDescriptors(t)-descriptors, &stacks)
 	})
+}
+
+// checkLeakProfile finds goroutines that can never resume, which the count misses if others have ended. It runs a garbage collection.
+func checkLeakProfile(t *testing.T) {
+	leaks := pprof.Lookup("goroutineleak")
+	var stacks strings.Builder
+	if must(t, leaks.WriteTo(&stacks, 1)); leaks.Count() > 0 {
+		t.Error(&stacks)
+	}
 }
 
 func countDescriptors(t *testing.T) int {

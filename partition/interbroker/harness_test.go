@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -202,11 +203,14 @@ func newRig(t *testing.T, change func(*Options), scripts ...script) *rig {
 	return r
 }
 
-// noLeak waits for goroutines to exit, and fails if more remain than before.
+// noLeak waits for goroutines to exit, and fails if more remain than before, or if one can never resume.
 func noLeak(t *testing.T, before int) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); {
 		if runtime.NumGoroutine() <= before {
+			if leaked := testwait.LeakedGoroutines(); leaked != "" {
+				t.Error(leaked)
+			}
 			return
 		}
 		time.Sleep(time.Millisecond) // there is no event for a goroutine's exit

@@ -32,7 +32,7 @@ const plainText = "text/plain; charset=utf-8"
 func ChangesState(r *http.Request) bool {
 	name := strings.TrimPrefix(r.URL.Path, Prefix)
 	query := r.URL.Query()
-	return name == "profile" || name == "trace" || query.Has("seconds") || query.Has("gc")
+	return name == "profile" || name == "trace" || name == "goroutineleak" || query.Has("seconds") || query.Has("gc")
 }
 
 // Serve handles a GET request for a path under Prefix.

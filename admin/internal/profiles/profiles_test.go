@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 func get(path string) *httptest.ResponseRecorder {
@@ -49,4 +51,9 @@ func TestDeltaOmitsEarlierSamples(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want %d samples", path, p, err, want)
 		}
 	}
+}
+
+func TestLeakedGoroutinesAreListed(t *testing.T) {
+	go func() { <-make(chan struct{}) }()
+	testwait.Until(t, "the leak", func() bool { return strings.Contains(get("goroutineleak?debug=1").Body.String(), t.Name()) })
 }
