@@ -34,7 +34,7 @@ const (
 type reasonCounts map[string]float64
 
 // reasonDetail matches the quoted text and the numbers in a reason, with the word that marks them as part of a schema.
-var reasonDetail = regexp.MustCompile(`(field |column |schema )?("(?:[^"\\]|\\.)*"?|'[^' ]{1,6}'|(?:^|\s)-?\d[\d.eE+-]*\s)`)
+var reasonDetail = regexp.MustCompile(`(field |column |schema )?("(?:[^"\\]|\\.)*"?|'[^' ]{1,10}'|\x60[^\x60]*\x60|(?:^|\s)-?\d[\d.eE+-]*\s)`)
 
 // maskReason removes the content of records, so that similar reasons are equal, and so that users without READ may see them.
 func maskReason(reason string) string {
@@ -42,7 +42,7 @@ func maskReason(reason string) string {
 		switch detail[0] {
 		case 'f', 'c', 's':
 			return detail
-		case '"', '\'':
+		case '"', '\'', '`':
 			return `"..."`
 		}
 		return " N "

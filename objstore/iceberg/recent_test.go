@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -39,6 +40,18 @@ func TestShareOfDeadLetters(t *testing.T) {
 		got := recent.report(rows, letters, time.Minute, now.Add(c.quiet))
 		if (got != nil) != (c.percent > 0) || got != nil && (got.Percent != c.percent || !strings.Contains(got.Remedy, "serializer")) {
 			t.Errorf("%s: %+v, want %d%%", name, got, c.percent)
+		}
+	}
+}
+
+func TestSyntaxErrorsLoseTheContentOfRecords(t *testing.T) {
+	for _, pair := range [][2]string{{`"\uzip1"`, `"\uzip2"`}, {`"C:\x"`, `"C:\y"`}, {`"\u1"}   `, `"\u12"}  `}, {"\U000e0001", "x"}} {
+		var reasons [2]string
+		for i, text := range pair {
+			reasons[i] = maskReason(json.Unmarshal([]byte(text), new(any)).Error())
+		}
+		if reasons[0] != reasons[1] {
+			t.Errorf("%q have the reasons %q", pair, reasons)
 		}
 	}
 }
