@@ -97,10 +97,8 @@ func consumerHeartbeat(s *Server, r *request, req *kmsg.ConsumerGroupHeartbeatRe
 
 // randomID generates an id in Kafka's format: a random UUID in base64url that does not start with a dash.
 func randomID(rand env.Rand) string {
-	var id [16]byte
 	for {
-		rand.Read(id[:])
-		id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+		id := randomUUID(rand)
 		if text := base64.RawURLEncoding.EncodeToString(id[:]); text[0] != '-' {
 			return text
 		}

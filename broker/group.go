@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync/atomic"
+	"uuid"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -101,10 +102,15 @@ func newMemberID(rand env.Rand, clientID string, instanceID *string) string {
 	if instanceID != nil {
 		clientID = *instanceID
 	}
-	var u [16]byte
-	rand.Read(u[:])
-	u[6], u[8] = u[6]&0x0f|0x40, u[8]&0x3f|0x80
-	return fmt.Sprintf("%s-%x-%x-%x-%x-%x", clientID, u[:4], u[4:6], u[6:8], u[8:10], u[10:])
+	return clientID + "-" + randomUUID(rand).String()
+}
+
+// randomUUID is uuid.NewV4 with the node's source of randomness, which a simulation seeds.
+func randomUUID(rand env.Rand) (id uuid.UUID) {
+	rand.Read(id[:])
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	return id
 }
 
 // memberHost formats a client's address as Kafka's group tools print it, which is Java's InetAddress without a host

@@ -129,10 +129,11 @@ func TestJSONMatchesCLIOutput(t *testing.T) {
 
 func TestMalformedJSONIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		``: "unexpected end of input", `{"topic":"a"`: "unexpected end of input", `{"topic":"a"}}`: "after the first value", `{"topic" "a"}`: "at byte 10", `[]`: "is not an object", `null x`: "unexpected data",
+		``: "unexpected end of input", `{"topic":"a"`: "unexpected end of input", `{"topic":"a"}}`: "at byte 14: invalid character '}' after top-level value", `{"topic" "a"}`: "at byte 10", `[]`: "is not an object", `null x`: "after top-level value",
 		`{"topc":"a"}`: `unknown field "topc" (allowed: topic,`, `{"partitions":"x"}`: `partitions: "x" is not a 32-bit integer`, `{"partitions":4294967296}`: "32-bit",
 		`{"partitions":1.5}`: "integer", `{"topic":{}}`: "is not a string", `{"dryRun":1.5}`: "true or false", `{"configs":["a"]}`: "configs: [\"a\"] is not an object",
 		`{"configs":{"a":{}}}`: `configs: "a": {} is not a string`, "{\"topic\":\"\xff\"}": "not UTF-8",
+		`{"configs":{"a":"\ud800"}}`: `unpaired surrogate (\ud800 to \udfff) in "/configs/a"`, `{"topic":"\udc00\ud800 "}`: `in "/topic"`,
 	} {
 		if err := ReadJSON([]byte(text), &v1.CreateTopicRequest{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
@@ -144,6 +145,14 @@ func TestMalformedJSONIsExplained(t *testing.T) {
 		if err := ReadJSON([]byte(text), &v1.Record{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestRepeatedNamesKeepTheirLastValue(t *testing.T) {
+	var got v1.CreateTopicRequest
+	err := ReadJSON([]byte(`{"topic":1,"topic":"t","partitions":{},"partitions":2,"configs":{"a":"1"},"configs":{"b":9007199254740993}}`), &got)
+	if err != nil || got.Topic != "t" || got.GetPartitions() != 2 || len(got.Configs) != 1 || got.Configs["b"] != "9007199254740993" {
+		t.Errorf("got %v, %v", &got, err)
 	}
 }
 

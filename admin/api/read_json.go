@@ -1,10 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -23,53 +23,41 @@ import (
 // ReadJSON sets the fields of a message that are present in data, and leaves the others unchanged. Besides the output of AppendJSON, it
 // accepts numbers and booleans as strings, and a single value for a one-element list. An unknown field is an error.
 func ReadJSON(data []byte, m proto.Message) error {
-	if !utf8.Valid(data) {
-		return errors.New("the JSON is not UTF-8: encode binary data as base64 and set the matching encoding field")
-	}
-	in := json.NewDecoder(bytes.NewReader(data))
-	in.UseNumber()
 	var v any
-	if err := in.Decode(&v); err != nil {
-		return malformed(err, in)
-	}
-	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("malformed JSON: unexpected data after the first value, at byte %d", in.InputOffset())
-	}
-	if hasUnpairedSurrogate(data) { // encoding/json would replace it with U+FFFD
-		return errors.New(`unpaired surrogate (\ud800 to \udfff): encode binary data as base64 and set the matching encoding field`)
+	if err := jsonv2.Unmarshal(data, &v, treeOptions); err != nil {
+		return malformed(data, err)
 	}
 	return reader{}.message(m.ProtoReflect(), v)
 }
 
-// hasUnpairedSurrogate checks the escapes of valid JSON.
-func hasUnpairedSurrogate(data []byte) bool {
-	unit := func(escape []byte) rune {
-		if !bytes.HasPrefix(escape, []byte(`\u`)) {
-			return 0
+// treeOptions decode JSON for a reader. Numbers keep their digits, and a repeated name keeps its last value. Strings must be valid Unicode,
+// or they would be changed.
+var treeOptions = jsonv2.JoinOptions(
+	json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false), jsontext.AllowInvalidUTF8(false),
+	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(func(in *jsontext.Decoder, v *any) error {
+		if in.PeekKind() != '0' {
+			return errors.ErrUnsupported
 		}
-		n, _ := strconv.ParseUint(string(escape[2:6]), 16, 16)
-		return rune(n)
-	}
-	for at := bytes.IndexByte(data, '\\'); at >= 0; at = bytes.IndexByte(data, '\\') {
-		if first := unit(data[at:]); utf16.IsSurrogate(first) {
-			if at += 6; utf16.DecodeRune(first, unit(data[at:])) == utf8.RuneError {
-				return true
-			}
-		}
-		data = data[at+2:]
-	}
-	return false
-}
+		digits, err := in.ReadValue()
+		*v = json.Number(digits)
+		return err
+	})),
+)
 
-func malformed(err error, in *json.Decoder) error {
-	var syntax *json.SyntaxError
+func malformed(data []byte, err error) error {
+	const remedy = "encode binary data as base64 and set the matching encoding field"
+	syntax, ok := errors.AsType[*jsontext.SyntacticError](err)
 	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case !utf8.Valid(data):
+		return errors.New("the JSON is not UTF-8: " + remedy)
+	case !ok:
+		return fmt.Errorf("malformed JSON: %w", err)
+	case json.Valid(data): // it does not check surrogates
+		return fmt.Errorf(`unpaired surrogate (\ud800 to \udfff) in %.100q: %s`, syntax.JSONPointer, remedy)
+	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("malformed JSON: unexpected end of input")
-	case errors.As(err, &syntax):
-		return fmt.Errorf("malformed JSON at byte %d: %w", syntax.Offset, err)
 	}
-	return fmt.Errorf("malformed JSON at byte %d: %w", in.InputOffset(), err)
+	return fmt.Errorf("malformed JSON at byte %d: %w", syntax.ByteOffset+1, syntax.Err)
 }
 
 // SetField sets a field from the values of a query parameter. A map entry is written key=value.

@@ -3,7 +3,7 @@ package api
 import (
 	"cmp"
 	"encoding/base64"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"math"
 	"slices"
@@ -134,15 +134,14 @@ func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Valu
 		}
 		return strconv.AppendInt(dst, n, 10)
 	case protoreflect.DoubleKind, protoreflect.FloatKind:
-		x, number := v.Float(), any(v.Float())
+		x := v.Float()
 		if math.IsNaN(x) || math.IsInf(x, 0) {
 			return append(strconv.AppendFloat(append(dst, '"'), x, 'g', -1, 64), '"')
 		}
 		if f.Kind() == protoreflect.FloatKind {
-			number = float32(x) // it needs fewer digits
+			return jsontext.AppendFloat(dst, x, 32)
 		}
-		text, _ := json.Marshal(number) // it is finite
-		return append(dst, text...)
+		return jsontext.AppendFloat(dst, x, 64)
 	case protoreflect.BytesKind:
 		return appendText(dst, string(v.Bytes()))
 	case protoreflect.StringKind:

@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"slices"
 	"time"
+	"uuid"
 
 	"github.com/twmb/avro"
 
@@ -77,8 +78,8 @@ func avroValue(v any, t *client.AvroType) any {
 	case *big.Rat: // a decimal
 		digits, _ := v.FloatPrec()
 		return json.Number(v.FloatString(digits))
-	case [16]byte: // a UUID
-		return fmt.Sprintf("%x-%x-%x-%x-%x", v[:4], v[4:6], v[6:8], v[8:10], v[10:])
+	case [16]byte:
+		return uuid.UUID(v).String()
 	case time.Duration, avro.Duration:
 		return fmt.Sprint(v)
 	}

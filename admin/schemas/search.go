@@ -2,8 +2,11 @@ package schemas
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"time"
@@ -92,13 +95,11 @@ func (d *partDecoder) toJSON(ctx context.Context, r *kgo.Record, id client.ID, p
 	if err != nil {
 		return nil, err
 	}
-	var w jsonWriter
-	w.scalars = json.NewEncoder(&w.out)
-	w.scalars.SetEscapeHTML(false)
-	if w.write(value); w.out.Len() > maxJSON {
-		return nil, errLargeJSON
+	var text bytes.Buffer
+	if err := writeJSON(jsontext.NewEncoder(&text, jsonOptions), value); err != nil {
+		return nil, err
 	}
-	return w.out.Bytes(), nil
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
 }
 
 func (d *partDecoder) lookup(ctx context.Context, id client.ID) (*Schema, error) {
@@ -125,44 +126,32 @@ func (r *Registry) cached(id client.ID) bool {
 	return r.found[id] != nil
 }
 
-// jsonWriter renders the result of Schema.Read. It writes no more values once it has exceeded maxJSON.
-type jsonWriter struct {
-	out     bytes.Buffer
-	scalars *json.Encoder
-}
+var jsonOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false))
 
-func (w *jsonWriter) write(value any) {
-	if w.out.Len() > maxJSON {
-		return
-	}
+// writeJSON renders the result of Schema.Read. It stops once it has exceeded maxJSON.
+func writeJSON(out *jsontext.Encoder, value any) (err error) {
 	switch value := value.(type) {
 	case Object:
-		w.out.WriteByte('{')
-		for i, f := range value {
-			if i > 0 {
-				w.out.WriteByte(',')
-			}
-			w.write(f.Name)
-			w.out.WriteByte(':')
-			w.write(f.Value)
+		err = out.WriteToken(jsontext.BeginObject)
+		for i := 0; i < len(value) && err == nil; i++ {
+			err = cmp.Or(out.WriteToken(jsontext.String(value[i].Name)), writeJSON(out, value[i].Value))
 		}
-		w.out.WriteByte('}')
+		err = cmp.Or(err, out.WriteToken(jsontext.EndObject))
 	case []any:
-		w.out.WriteByte('[')
-		for i, element := range value {
-			if i > 0 {
-				w.out.WriteByte(',')
-			}
-			w.write(element)
+		err = out.WriteToken(jsontext.BeginArray)
+		for i := 0; i < len(value) && err == nil; i++ {
+			err = writeJSON(out, value[i])
 		}
-		w.out.WriteByte(']')
+		err = cmp.Or(err, out.WriteToken(jsontext.EndArray))
 	case []byte:
-		fmt.Fprintf(&w.out, `"0x%x"`, value)
+		err = out.WriteToken(jsontext.String(fmt.Sprintf("0x%x", value)))
 	default:
-		if w.scalars.Encode(value) != nil { // NaN, infinity, or a year above 9999
-			w.write(fmt.Sprint(value))
-			return
+		if jsonv2.MarshalEncode(out, value) != nil { // NaN, infinity, or a year above 9999
+			err = out.WriteToken(jsontext.String(fmt.Sprint(value)))
 		}
-		w.out.Truncate(w.out.Len() - 1) // the encoder's newline
 	}
+	if out.OutputOffset() > maxJSON {
+		return errLargeJSON
+	}
+	return err
 }

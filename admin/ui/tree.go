@@ -68,7 +68,7 @@ func treeOfJSONScalar(b []byte) *treeNode {
 // jsonNode decodes the next value. It skips nodes that exceed the budget.
 func jsonNode(in *json.Decoder, name string, depth int, g *nodeBudget) *treeNode {
 	if !g.take(depth) {
-		skipJSON(in)
+		_ = in.Decode(new(json.RawMessage)) // the text is valid
 		return nil
 	}
 	token, err := in.Token()
@@ -97,25 +97,6 @@ func jsonNode(in *json.Decoder, name string, depth int, g *nodeBudget) *treeNode
 	}
 	_, _ = in.Token() // the closing delimiter
 	return n
-}
-
-// skipJSON skips a value of any depth.
-func skipJSON(in *json.Decoder) {
-	for depth := 0; ; {
-		token, err := in.Token()
-		if err != nil {
-			return
-		}
-		switch token {
-		case json.Delim('{'), json.Delim('['):
-			depth++
-		case json.Delim('}'), json.Delim(']'):
-			depth--
-		}
-		if depth == 0 {
-			return
-		}
-	}
 }
 
 func scalar(name string, v any) *treeNode {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -244,14 +245,13 @@ func readBytes(s string) ([]byte, error) {
 
 // readUUID reads Kafka's base64 and the usual form with hyphens.
 func readUUID(s string) (id [16]byte, err error) {
-	b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(s, "="))
-	if err != nil || len(b) != len(id) {
-		b, err = hex.DecodeString(strings.ReplaceAll(s, "-", ""))
+	if b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(s, "=")); err == nil && len(b) == len(id) {
+		return [16]byte(b), nil
 	}
-	if err != nil || len(b) != len(id) {
+	if id, err = uuid.Parse(strings.ReplaceAll(s, "-", "")); err != nil {
 		return id, fmt.Errorf("%q is not a UUID", s)
 	}
-	return [16]byte(b), nil
+	return id, nil
 }
 
 func kindOf(value any) string {

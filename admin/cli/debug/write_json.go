@@ -5,6 +5,7 @@ import (
 	"encoding"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -134,10 +135,8 @@ func (e *encoder) slice(v reflect.Value, path string) {
 }
 
 func (e *encoder) text(s string) {
-	enc := json.NewEncoder(&e.buf)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(s)               // encoding a string to a buffer cannot fail
-	e.buf.Truncate(e.buf.Len() - 1) // remove the trailing newline
+	quoted, _ := jsontext.AppendQuote(e.buf.AvailableBuffer(), s) // invalid UTF-8 becomes U+FFFD
+	e.buf.Write(quoted)
 }
 
 // enumText returns the name of a value of kmsg's enumerations, if read_json.go can read it.

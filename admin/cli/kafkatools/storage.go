@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"uuid"
 
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/disk/metadatadir"
@@ -57,9 +58,8 @@ func runStorage(c *call) error {
 		}
 		return printStorageInfo(c.Out, dataDirs(cfg))
 	}
-	var id [16]byte
-	_, _ = rand.Read(id[:]) // it never fails
-	id[0] &= 0x7f           // so that its text does not begin with '-', which tools take for an option
+	id := uuid.NewV4()
+	id[0] &= 0x7f // so that its text does not begin with '-', which tools take for an option
 	fmt.Fprintln(c.Out, base64.RawURLEncoding.EncodeToString(id[:]))
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"uuid"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -84,8 +85,8 @@ func SplitID(header, data []byte) (id ID, payload []byte, ok bool) {
 	if len(header) > 0 {
 		data = slices.Concat(header, data)
 	}
-	if g := header; len(g) >= 17 && g[0] == magicGUID {
-		return ID{GUID: fmt.Sprintf("%x-%x-%x-%x-%x", g[1:5], g[5:7], g[7:9], g[9:11], g[11:17])}, data[17:], true
+	if len(header) >= 17 && header[0] == magicGUID {
+		return ID{GUID: uuid.UUID(header[1:17]).String()}, data[17:], true
 	}
 	if len(data) < idBytes || data[0] != magicNumber {
 		return ID{}, nil, false

@@ -3,11 +3,11 @@ package state
 import (
 	"crypto/md5"
 	"encoding/binary"
-	"encoding/hex"
 	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"uuid"
 
 	"github.com/streambus/streambus/internal/schema/formats"
 )
@@ -46,17 +46,11 @@ type GUID [md5.Size]byte
 
 // ParseGUID reads the form of a UUID.
 func ParseGUID(text string) (GUID, bool) {
-	b, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
-	if err != nil || len(b) != len(GUID{}) {
-		return GUID{}, false
-	}
-	return GUID(b), true
+	id, err := uuid.Parse(strings.ReplaceAll(text, "-", ""))
+	return GUID(id), err == nil
 }
 
-func (g GUID) String() string {
-	s := hex.EncodeToString(g[:])
-	return s[:8] + "-" + s[8:12] + "-" + s[12:16] + "-" + s[16:20] + "-" + s[20:]
-}
+func (g GUID) String() string { return uuid.UUID(g).String() }
 
 // guid hashes what Confluent's registry hashes, because records carry the result. MD5 is never trusted to prove equality.
 func (c *Content) guid() GUID {

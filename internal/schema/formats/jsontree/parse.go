@@ -3,7 +3,9 @@
 package jsontree
 
 import (
+	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strconv"
@@ -57,19 +59,20 @@ func StringAt(o Object, path ...string) string {
 
 // Parse parses one value with at most maxDepth nested arrays and objects. A repeated key keeps its first position and its last value.
 func Parse(text string, maxDepth int) (any, error) {
-	if depth(text) > maxDepth {
-		return nil, limit.Errorf("more than %d levels of nesting", maxDepth)
+	p := parser{text: text, maxDepth: maxDepth}
+	p.in = jsontext.NewDecoder(bytes.NewBufferString(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	value, err := p.value()
+	if err == nil && len(bytes.TrimLeft(p.in.UnreadBuffer(), " \t\r\n")) == 0 {
+		return value, nil
 	}
-	if data := []byte(text); !json.Valid(data) {
-		err := json.Unmarshal(data, new(json.RawMessage))
-		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			return nil, fmt.Errorf("invalid JSON at byte %d: %w", syntax.Offset, err)
-		}
-		return nil, fmt.Errorf("invalid JSON: %w", err)
+	if errors.Is(err, limit.ErrExceeded) {
+		return nil, err
 	}
-	p := parser{text: text}
-	value := p.value()
-	return value, p.err
+	// A decoder reads a stream of values, so it has no error for an empty text or a second value.
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), new(json.RawMessage))); ok {
+		return nil, fmt.Errorf("invalid JSON at byte %d: %w", syntax.Offset, syntax)
+	}
+	return nil, fmt.Errorf("invalid JSON: %w", err)
 }
 
 // ParseValue parses a record's key or value.
@@ -121,91 +124,91 @@ func closingQuote(text string, opening int) int {
 	return i
 }
 
-func depth(text string) (deepest int) {
-	for i, level := 0, 0; i < len(text); i++ {
-		switch text[i] {
-		case '"':
-			i = closingQuote(text, i)
-		case '[', '{':
-			level++
-			deepest = max(deepest, level)
-		case ']', '}':
-			level--
-		}
-	}
-	return deepest
-}
-
-// parser walks text that is known to be valid JSON.
+// parser builds a tree whose numbers and plain strings are parts of text.
 type parser struct {
-	text string
-	pos  int
-	err  error
+	in       *jsontext.Decoder
+	text     string
+	maxDepth int
 }
 
-// peek skips white space and separators.
-func (p *parser) peek() byte {
-	for ; ; p.pos++ {
-		if c := p.text[p.pos]; c > ' ' && c != ',' && c != ':' {
-			return c
-		}
-	}
-}
-
-func (p *parser) value() any {
-	switch p.peek() {
+func (p *parser) value() (any, error) {
+	switch p.in.PeekKind() {
 	case '"':
 		return p.string()
+	case '0':
+		return p.number()
+	}
+	token, err := p.in.ReadToken()
+	if p.in.StackDepth() > p.maxDepth {
+		return nil, limit.Errorf("more than %d levels of nesting", p.maxDepth)
+	}
+	switch token.Kind() {
 	case '{':
 		return p.object()
 	case '[':
-		list := []any{}
-		for p.pos++; p.peek() != ']'; {
-			list = append(list, p.value())
-		}
-		p.pos++
-		return list
+		return p.array()
+	case 't', 'f':
+		return token.Bool(), nil
 	}
-	word := p.text[p.pos:]
-	if end := strings.IndexAny(word, ",]} \t\r\n"); end >= 0 {
-		word = word[:end]
-	}
-	p.pos += len(word)
-	switch word {
-	case "null":
-		return nil
-	case "true", "false":
-		return word == "true"
-	}
+	return nil, err
+}
+
+// literal returns the text of the next string or number.
+func (p *parser) literal() (string, error) {
+	raw, err := p.in.ReadValue()
+	end := int(p.in.InputOffset())
+	return p.text[end-len(raw) : end], err
+}
+
+func (p *parser) number() (json.Number, error) {
+	digits, err := p.literal()
 	exponent := 0
-	if e := strings.IndexAny(word, "eE"); e >= 0 {
-		exponent, _ = strconv.Atoi(word[e+1:]) // saturates on overflow
+	if e := strings.IndexAny(digits, "eE"); e >= 0 {
+		exponent, _ = strconv.Atoi(digits[e+1:]) // saturates on overflow
 	}
-	if len(word) > maxDigits || exponent > maxDigits || exponent < -maxDigits {
-		p.err = limit.Errorf("the number %.20s has more than %d digits", word, maxDigits)
+	if len(digits) > maxDigits || exponent > maxDigits || exponent < -maxDigits {
+		err = limit.Errorf("the number %.20s has more than %d digits", digits, maxDigits)
 	}
-	return json.Number(word)
+	return json.Number(digits), err
 }
 
-func (p *parser) string() string {
-	quoted := p.text[p.pos : closingQuote(p.text, p.pos)+1]
-	p.pos += len(quoted)
+func (p *parser) string() (string, error) {
+	quoted, err := p.literal()
+	if err != nil {
+		return "", err
+	}
 	if !strings.Contains(quoted, `\`) {
-		return quoted[1 : len(quoted)-1]
+		return quoted[1 : len(quoted)-1], nil
 	}
-	var s string
-	if err := json.Unmarshal([]byte(quoted), &s); err != nil {
-		p.err = err
-	}
-	return s
+	text, _ := jsontext.AppendUnquote(nil, quoted) // invalid Unicode becomes U+FFFD
+	return string(text), nil
 }
 
-func (p *parser) object() Object {
+func (p *parser) array() ([]any, error) {
+	list := []any{}
+	for p.in.PeekKind() != ']' {
+		item, err := p.value()
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, item)
+	}
+	_, err := p.in.ReadToken()
+	return list, err
+}
+
+func (p *parser) object() (Object, error) {
 	object := Object{}
 	positions := map[string]int{}
-	for p.pos++; p.peek() != '}'; {
-		key := p.string()
-		value := p.value()
+	for p.in.PeekKind() != '}' {
+		key, err := p.string()
+		if err != nil {
+			return nil, err
+		}
+		value, err := p.value()
+		if err != nil {
+			return nil, err
+		}
 		if i, repeated := positions[key]; repeated {
 			object[i].Value = value
 			continue
@@ -213,6 +216,6 @@ func (p *parser) object() Object {
 		positions[key] = len(object)
 		object = append(object, Member{key, value})
 	}
-	p.pos++
-	return object
+	_, err := p.in.ReadToken()
+	return object, err
 }

@@ -63,6 +63,9 @@ func (t *Type) UnmarshalJSON(data []byte) error {
 	if json.Unmarshal(data, &name) == nil {
 		return t.parsePrimitive(name)
 	}
+	if data[0] != '{' {
+		return fmt.Errorf("a field's type is %.40s, not a name or an object", data)
+	}
 	var n nestedJSON
 	if err := json.Unmarshal(data, &n); err != nil {
 		return err

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 )
 
@@ -23,6 +24,14 @@ func TestInvalidTypesAreRejected(t *testing.T) {
 	for _, text := range []string{`null`, `1`, `"variant"`, `"decimal"`, `"decimal(39,0)"`, `"fixed[1]x"`, `"list"`, `{"type":"list"}`, `{"type":"struct","fields":[{"id":1}]}`} {
 		if err := json.Unmarshal([]byte(text), new(Type)); err == nil {
 			t.Errorf("%s was accepted", text)
+		}
+	}
+}
+
+func TestErrorsNameTheInvalidMember(t *testing.T) {
+	for field, want := range map[string]string{`{"type":5}`: "type is 5", `{"id":"1"}`: "fields.0.id"} {
+		if err := json.Unmarshal([]byte(`{"type":"struct","fields":[`+field+`]}`), new(Schema)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", field, err, want)
 		}
 	}
 }

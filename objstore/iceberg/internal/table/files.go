@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"uuid"
 
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore"
@@ -58,7 +59,7 @@ func (f files) uuid() string {
 	b := f.random()
 	b[6] = b[6]&0x0f | 0x40
 	b[8] = b[8]&0x3f | 0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	return uuid.UUID(b).String()
 }
 
 // create writes an object with a random name, which can conflict only with an earlier attempt of the same call.

@@ -3,13 +3,12 @@ package decode
 import (
 	"bytes"
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"math/big"
-	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/objstore/iceberg/internal/datafile"
@@ -120,13 +119,11 @@ func avroInteger(t *client.AvroType, s *Shape, kind spec.Kind, lowest, highest, 
 func avroUUID(t *client.AvroType, s *Shape) avroFunc {
 	s.Kind = spec.UUID
 	return func(r *avroReader, row *datafile.Row, level datafile.Level) {
-		var id [16]byte
+		var id uuid.UUID
 		b := r.bytes(t)
-		if len(b) == 36 && b[8] == '-' && b[13] == '-' && b[18] == '-' && b[23] == '-' {
-			if _, err := hex.Decode(id[:], slices.Concat(b[:8], b[9:13], b[14:18], b[19:23], b[24:])); err == nil {
-				row.Bytes(s.Column, level, id[:])
-				return
-			}
+		if len(b) == 36 && id.UnmarshalText(b) == nil { // Avro allows only the form with hyphens
+			row.Bytes(s.Column, level, id[:])
+			return
 		}
 		r.fail(fmt.Errorf("invalid UUID %.40q", b))
 	}

@@ -2,11 +2,8 @@ package decode
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
-	"strconv"
-	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // jsonReader splits a text that json.Valid has accepted, so it does not check the syntax.
@@ -60,38 +57,14 @@ func (r *jsonReader) raw() []byte {
 
 func endsLiteral(b byte) bool { return b <= ' ' || b == ',' || b == ']' || b == '}' }
 
-// unquote decodes a valid JSON string. Unlike encoding/json, it does not replace unpaired surrogates.
+// unquote decodes a JSON string that has a valid syntax and is UTF-8.
 func unquote(quoted []byte) ([]byte, error) {
-	rest := quoted[1 : len(quoted)-1]
-	if bytes.IndexByte(rest, '\\') < 0 {
-		return rest, nil
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return quoted[1 : len(quoted)-1], nil
 	}
-	text := make([]byte, 0, len(rest))
-	codeUnit := func() rune {
-		n, _ := strconv.ParseUint(string(rest[2:6]), 16, 16)
-		rest = rest[6:]
-		return rune(n)
-	}
-	for len(rest) > 0 {
-		switch {
-		case rest[0] != '\\':
-			text = append(text, rest[0])
-			rest = rest[1:]
-		case rest[1] != 'u':
-			text = append(text, "\"\\/\b\f\n\r\t"[strings.IndexByte(`"\/bfnrt`, rest[1])])
-			rest = rest[2:]
-		default:
-			r := codeUnit()
-			if utf16.IsSurrogate(r) && bytes.HasPrefix(rest, []byte(`\u`)) {
-				if pair := utf16.DecodeRune(r, codeUnit()); pair != utf8.RuneError {
-					r = pair
-				}
-			}
-			if utf16.IsSurrogate(r) {
-				return nil, errors.New("a string has an unpaired surrogate")
-			}
-			text = utf8.AppendRune(text, r)
-		}
+	text, err := jsontext.AppendUnquote(nil, quoted)
+	if err != nil {
+		return nil, errors.New("a string has an unpaired surrogate")
 	}
 	return text, nil
 }
