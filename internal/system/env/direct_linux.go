@@ -14,23 +14,28 @@ func (osFS) OpenDirect(name string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if sector := directAlignment(f.(*osFile)); sector > BlockSize {
-		err := fmt.Errorf("direct writes need sectors of at most %d bytes, but the file system has %d: %w", BlockSize, sector, errors.ErrUnsupported)
+	switch sector := directAlignment(f.(*osFile)); {
+	case sector == 0:
+		err = fmt.Errorf("the file system would buffer direct writes, as ext4 does with data=journal: %w", errors.ErrUnsupported)
+	case sector > BlockSize:
+		err = fmt.Errorf("direct writes need sectors of at most %d bytes, but the file system has %d: %w", BlockSize, sector, errors.ErrUnsupported)
+	}
+	if err != nil {
 		return nil, errors.Join(&os.PathError{Op: "open", Path: name, Err: err}, f.Close())
 	}
 	f.(*osFile).oldSize = math.MaxInt64 // writes allocate no page cache, so they need not be split
 	return f, nil
 }
 
-// directAlignment returns the alignment of offsets and lengths for direct I/O, which is at least BlockSize. Kernels that do not report it
-// support no sectors above the page size.
+// directAlignment returns the alignment of offsets and lengths for direct I/O, or 0 if the file has none (statx(2)). Kernels that do
+// not report it support no sectors above the page size.
 func directAlignment(f *osFile) int64 {
 	var st unix.Statx_t
 	err := unix.Statx(int(f.f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st)
 	if err != nil || st.Mask&unix.STATX_DIOALIGN == 0 {
 		return BlockSize
 	}
-	return max(int64(st.Dio_offset_align), BlockSize)
+	return int64(st.Dio_offset_align)
 }
 
 // SuitsDirectWrites reports whether dir is on ext4 or XFS, which write in place. Copy-on-write file systems can run out of space in a

@@ -14,19 +14,40 @@ import (
 func TestDirectWritesNeedPreallocation(t *testing.T) {
 	for kind, want := range map[string]bool{"ext3": false, "ext4": true} {
 		t.Run(kind, func(t *testing.T) {
-			image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
-			for _, args := range [][]string{{"mkfs." + kind, "-q", image, "8M"}, {"mount", "-o", "loop", image, dir}} {
-				if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-					t.Skipf("no loop-mounted file system: %s: %v: %s", args[0], err, out)
-				}
-			}
-			if got := SuitsDirectWrites(osFS{}, dir); got != want {
+			if got := SuitsDirectWrites(osFS{}, mountNew(t, kind, "loop")); got != want {
 				t.Errorf("got %t, want %t", got, want)
 			}
-			if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
-				t.Error(err)
-			}
 		})
+	}
+}
+
+func mountNew(t *testing.T, kind, options string) (dir string) {
+	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
+	for _, args := range [][]string{{"mkfs." + kind, "-q", image, "8M"}, {"mount", "-o", options, image, dir}} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Skipf("no loop-mounted file system: %s: %v: %s", args[0], err, out)
+		}
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
+func TestDirectWritesThatWouldBeBufferedAreUnsupported(t *testing.T) {
+	path := filepath.Join(mountNew(t, "ext4", "loop,data=journal"), "file")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var st unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_DIOALIGN, &st); err != nil || st.Mask&unix.STATX_DIOALIGN == 0 {
+		t.Skip("the kernel does not report the alignment")
+	}
+	f, err := osFS{}.OpenDirect(path)
+	if !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("the file was opened with %v, and closed with %v", err, f.Close())
 	}
 }
 

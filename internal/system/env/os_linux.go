@@ -129,7 +129,7 @@ func openDisk(name string) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &diskFile{osFile: f.(*osFile), block: directAlignment(f.(*osFile))}, nil
+	return &diskFile{osFile: f.(*osFile), block: max(directAlignment(f.(*osFile)), BlockSize)}, nil
 }
 
 // ReadAt reads the blocks that contain the requested bytes.
