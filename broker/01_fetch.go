@@ -13,6 +13,7 @@ package broker
 //     exceed the limits, so that a consumer always makes progress.
 //   - The memory budget limits the number of spans (contiguous ranges of log data) in a response; see
 //     response_memory.go. A response that reaches this limit is sent immediately, even with less than min.bytes.
+//   - A consumer's batches are verified if they may have come from the disk. A corrupt one gives KAFKA_STORAGE_ERROR.
 //   - Versions 0-3 are down-converted to message sets (fetch_convert.go), which cannot hold zstd. The response ends
 //     before the first zstd batch, or fails with UNSUPPORTED_COMPRESSION_TYPE if that batch comes first.
 //   - From version 4 on, batches are sent unchanged in any codec, as in Kafka 4. Many clients that use an old version

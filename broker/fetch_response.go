@@ -59,6 +59,7 @@ func (f *fetch) respond(mayBlock bool) {
 	if f.throttled(bytes) {
 		return
 	}
+	f.verifyReads()
 	f.r.bulk = bytes >= bulkBytes
 	b := newFetchBuilder(f)
 	for p := f.session.first; p != nil; {
@@ -98,6 +99,27 @@ func (f *fetch) respond(mayBlock bool) {
 		f.r.replyChunksInline(chunks, size, b.releaseFunc)
 	} else {
 		f.r.replyChunks(chunks, size, b.releaseFunc)
+	}
+}
+
+// unverifiedReads returns the reads whose records may have come from the disk.
+func (f *fetch) unverifiedReads() (reads []*log.Read) {
+	for p := f.session.first; p != nil; p = p.next {
+		if r := p.result.Read; r != nil && r.NeedsVerification() {
+			reads = append(reads, r)
+		}
+	}
+	return reads
+}
+
+// verifyReads replaces each read that has a corrupt batch with an error. It may wait for the disk.
+func (f *fetch) verifyReads() {
+	failed := log.VerifyReads(f.unverifiedReads()...)
+	for p := f.session.first; p != nil && len(failed) > 0; p = p.next {
+		if err := failed[p.result.Read]; err != nil {
+			p.dropResult()
+			p.result = failedRead(err)
+		}
 	}
 }
 

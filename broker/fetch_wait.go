@@ -132,11 +132,16 @@ func (f *fetch) readAgain() {
 		return
 	}
 	f.waiter.Arm()
-	if f.mayComplete() && f.readAll() {
+	enough := f.mayComplete() && f.readAll()
+	if enough && len(f.unverifiedReads()) == 0 {
 		f.finish(false)
 		return
 	}
 	f.releaseReads()
+	if enough {
+		go f.forceComplete() // the verification may wait for the disk
+		return
+	}
 	if !f.dueAt.IsZero() { // the fetch is no longer idle: its records may be below min.bytes, or throttled
 		f.timer.Reset(max(f.dueAt.Sub(f.s.env.Clock.Now()), 0))
 		f.dueAt = time.Time{}

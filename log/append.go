@@ -3,6 +3,7 @@ package log
 import (
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/flow"
@@ -22,11 +23,19 @@ const mergeBytes = 256 << 10
 //
 // Errors: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, TRANSACTION_COORDINATOR_FENCED;
 // KAFKA_STORAGE_ERROR with ErrFull, ErrFailed or ErrClosed; ErrOffsetOrder for a follower; CORRUPT_MESSAGE for bytes
-// that are not batches.
+// that are not batches; ErrThrottled.
 func (l *Log) Append(a Append) (Appended, error) {
 	e := l.e
 	usesReserve := a.usesReserve(l)
-	if !usesReserve && !a.NoWait {
+	var delay time.Duration
+	switch {
+	case usesReserve || a.NoWait:
+	case a.Postponable:
+		var charged bool
+		if delay, charged = e.disk.throttle.take(e.env.Clock, len(a.Data)); !charged {
+			return Appended{Delay: delay}, ErrThrottled
+		}
+	default:
 		e.disk.throttle.wait(e.env.Clock, e.rewrite.stop, len(a.Data))
 	}
 	err := e.flow.Admit(flow.Request{
@@ -48,6 +57,7 @@ func (l *Log) Append(a Append) (Appended, error) {
 		e.flow.Release(int64(len(a.Data)))
 		return r, err
 	}
+	r.Delay = delay
 	e.counts.appends.Add(1)
 	e.counts.appendedBytes.Add(int64(len(a.Data)))
 	return r, nil

@@ -184,7 +184,7 @@ func TestDeletionDeadlineCreatesPressure(t *testing.T) {
 		kept, deleted := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 		mustAppend(t, kept, spec{size: 5000})
 		mustAppend(t, deleted, spec{size: 100})
-		must(t, e.DeleteLogs(deleted.id))
+		must(t, deleted.AdvanceStart(deleted.Ends().Next))
 		must(t, e.sealActive())
 		for _, want := range []bool{false, true} {
 			w.advance(25 * time.Minute)

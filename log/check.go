@@ -93,6 +93,7 @@ func (x logEntry) verify() (lost stored.Hole, err error) {
 	defer x.l.e.files.release(f)
 	lost.Kind = f.kind
 	b := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
+	whole, next := lost, x.Base
 	for end := int64(x.Pos) + int64(x.Length); lost.Pos < end; lost.Pos += int64(len(b)) {
 		b = b[:kafkaproto.BatchHeaderLen]
 		if err = diskio.ReadFull(f.handle, b, lost.Pos); err == nil && !isPlausibleHeader(&x.Entry, b, lost.Pos) {
@@ -109,7 +110,11 @@ func (x logEntry) verify() (lost stored.Hole, err error) {
 		if err != nil {
 			return lost, entryError(f, &x.Entry, lost.Pos, err)
 		}
-		lost.First = min(b.NextOffset(), x.Last)
+		if !hasOffsetsIn(b, next, x.Last+1) { // an earlier batch may be the wrong one
+			return whole, entryError(f, &x.Entry, lost.Pos, errBatchOffsets)
+		}
+		next = b.NextOffset()
+		lost.First = min(next, x.Last)
 	}
 	return stored.Hole{}, nil
 }

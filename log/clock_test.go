@@ -33,7 +33,7 @@ func TestClockStepsMoveNeitherQuarantineNorDeletionDeadline(t *testing.T) {
 			kept, deleted, stray := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
 			mustAppend(t, kept, spec{size: 5000})
 			mustAppend(t, deleted, spec{size: 100})
-			must(t, e.DeleteLogs(deleted.id))
+			must(t, deleted.AdvanceStart(deleted.Ends().Next))
 			must(t, e.sealActive())
 			must(t, e.Quarantine(stray.id))
 			clock.steps.Step(step)

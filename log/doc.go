@@ -70,16 +70,16 @@
 //
 // All files, by purpose:
 //
-//	API             engine, log, admin, types, errors, tune, deprecated
+//	API             engine, log, admin, types, errors, tune
 //	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
 //	Writing         append, space_throttle, wal_*, publish (applies written frames), positions, truncate*, sync_meter
-//	Reading         read*, batches (verified), recent (from memory), find* (by timestamp), walk (the batches of an entry)
+//	Reading         read*, batches (verified copies), recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       checkpoint, transactions, repair*
 //	Files           control (record bodies), position, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), seal* (from memory to internal/index), index_parity
 //	Scheduling      background (the tasks), jobs (their progress), file_removal
 //	Rewriting       rewrite*, sort and sort_* (the levels), clean*, copy*, sorted* (the file, its writing and its commit)
-//	Deleting        retain*, hold, segments (Kafka's segment boundaries), expiry (the deletion deadline), erase*, unlink*, survey
+//	Deleting        retain*, hold, segments (Kafka's segment boundaries), expiry* (the deletion deadline), erase*, unlink*, survey
 //	Startup         recover, replay*, incarnations, index_agreement, index_rebuild, doubt
 //	Corruption      check, read_errors, scrub*, corrupt_files, holes*, verify*, dump
 //	Tiered storage  tiered*, store_check

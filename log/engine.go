@@ -170,7 +170,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 	e.write.e, e.sync.e, e.seal.e, e.maintenance.e, e.rewrite.e = e, e, e, e, e
 	e.disk.e = e
 	e.Syncs.e = e
-	e.files.recent = newRecentData(&o)
+	e.files.recent = newRecentData(&o, &e.write.publishedEnd)
 	e.write.io.init(e)
 	e.unlink.init(e)
 	e.rewrite.init()

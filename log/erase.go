@@ -368,7 +368,7 @@ func (x *erasure) store(b *indexChange) {
 	x.e.counts.erased.Add(x.result.Freed - x.info.Erasure.Freed)
 	info.Erasure = x.result
 	info.Scattered = info.Scattered || x.smallHoles
-	if x.incomplete {
+	if x.incomplete || info.DeletedAt < x.info.DeletedAt { // a log was deleted meanwhile, so the file stays due
 		return
 	}
 	var later uint32 // the earliest time of a removal that this erasure has not seen, or 0 if there was none

@@ -98,7 +98,8 @@ func TestSlowReaderKeepsOnlyItsOwnBytes(t *testing.T) {
 		before, err := read.Append(nil)
 		must(t, err)
 		f.delete()
-		f.passDeadline()
+		f.w.advance(maxLogPurgeDelay)
+		runJobs(t, f.e)
 		expectErased := func(frames int64) {
 			t.Helper()
 			if s := f.e.Stats(); (s.Erased+batchBytes/2)/batchBytes != frames || s.Compacted > 0 {

@@ -17,6 +17,8 @@ var (
 	ErrFailed = errors.New("the data directory has failed")
 	// ErrFull means that the free disk space is below the reserve. Appends fail until space is freed.
 	ErrFull = errors.New("the disk is full")
+	// ErrThrottled means that a nearly full disk has no capacity for a Postponable append yet. Appended.Delay says when to retry.
+	ErrThrottled = errors.New("the disk is nearly full")
 	// ErrClosed means that the engine is closed, or that the log is closed or deleted.
 	ErrClosed = errors.New("the log is closed")
 	// ErrLocked means that another process is using the directory.

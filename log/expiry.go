@@ -18,10 +18,11 @@ import (
 // retention.ms + segment.ms after it was written, as in Kafka, and so does the whole file unless one of its logs has
 // longer limits. So there are two rules:
 //
-//   - A record that has merely expired starts the deadline after Options.ExpiryDelay. The default is the sum of Kafka's
-//     default limits, so by then the file is usually dead, and nothing is copied.
+//   - A record that has merely expired starts the deadline after Options.ExpiryDelay. By default both together are
+//     Kafka's segment.ms, so by then most of the file has expired too, and little is copied.
 //   - Every other removal starts the deadline at once: a deleted log, AdvanceStart, truncation, compaction by key, and
 //     the expiry of records that the log had when its retention was lowered, which is how operators purge a topic.
+//     The records of a deleted log usually leave much sooner (expiry_logs.go).
 //
 // An explicit deletion also ends the delay of the log's expired records, or a deleted topic could stay on the disk for
 // days. The index no longer has their locations, so each file records their topics (catalog.Stats.ExpiredTopics).
@@ -70,7 +71,7 @@ func (x *expiryState) covers(from, to offset) bool {
 }
 
 // expiryDelayDeadlines is the default of Options.ExpiryDelay in deletion deadlines, so that a shorter deadline shortens both.
-const expiryDelayDeadlines = 14
+const expiryDelayDeadlines = 6
 
 func defaultExpiryDelay(deadline time.Duration) time.Duration {
 	return min(deadline, math.MaxInt64/expiryDelayDeadlines) * expiryDelayDeadlines
@@ -127,6 +128,9 @@ func (b *indexChange) exempt(id tp) bool {
 
 // markRemoved records that a file still holds the bytes of records that a captured change has removed.
 func (b *indexChange) markRemoved(c *capture, file uint32) {
+	if c.changes.deleted {
+		b.holdsDeleted[file] = true
+	}
 	if c.changes.deleted || c.changes.erased || c.changes.truncated >= 0 {
 		b.markDeleted(c.log.id, file)
 	} else {
@@ -226,7 +230,7 @@ func (b *indexChange) endTieredDelays() error {
 		if !candidate {
 			continue
 		}
-		held, err := b.heldUntiered(id)
+		held, err := b.wasWrittenWith(id, func(x stored.Extent) bool { return x.First < b.untiered[x.Log] })
 		if err != nil {
 			return err
 		}
@@ -237,15 +241,15 @@ func (b *indexChange) endTieredDelays() error {
 	return nil
 }
 
-// heldUntiered reports whether a file was written with records below a new log start offset in b.untiered.
-func (b *indexChange) heldUntiered(file uint32) (held bool, err error) {
+// wasWrittenWith reports whether a file was written with an extent that matches.
+func (b *indexChange) wasWrittenWith(file uint32, matches func(stored.Extent) bool) (held bool, err error) {
 	contents := b.contents
-	if file != b.f.id {
+	if b.f == nil || file != b.f.id {
 		if contents, err = b.s.e.index.Contents(file); contents == nil {
 			return true, err // an older release has written it
 		}
 	}
-	err = stored.DecodeExtents(contents, func(x stored.Extent) { held = held || x.First < b.untiered[x.Log] })
+	err = stored.DecodeExtents(contents, func(x stored.Extent) { held = held || matches(x) })
 	return held, err
 }
 

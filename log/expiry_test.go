@@ -101,7 +101,7 @@ func TestOnlyExpiryDelaysTheDeletionDeadline(t *testing.T) {
 			c.w.clock.Advance(oneDay - time.Second) // this clock is behind
 			must(c.t, c.log().FollowStart(1))
 		}, testExpiryDelay},
-		{"expiry with the default delay", func(c *expiryCase) { c.options = manual; c.restart(); c.expire() }, 2 * oneWeek},
+		{"expiry with the default delay", func(c *expiryCase) { c.options = manual; c.restart(); c.expire() }, oneWeek - DefaultDeletionDeadline},
 		{"expiry, then deletion of another topic", func(c *expiryCase) {
 			c.expireAndSeal()
 			other := mustLog(c.t, c.e, topic(3, 0))

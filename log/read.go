@@ -136,6 +136,7 @@ func (r *Read) Release() {
 		r.release()
 	}
 	r.files, r.Spans, r.file, r.span, r.release = nil, nil, [1]*file{}, [1]env.Span{}, nil
+	r.unverified = nil
 }
 
 // collector collects the spans of one read.
@@ -363,6 +364,9 @@ func (c *collector) add(e *stored.Entry, begin, end int64, next offset) error {
 		return err
 	}
 	c.out.Spans = append(c.out.Spans, env.Span{File: source, Pos: begin, Len: n})
+	if c.needsVerification(source, begin) {
+		c.out.unverified = append(c.out.unverified, unverifiedSpan{c.out, source, begin, end, e.Base, min(next, e.Last+1)})
+	}
 	c.out.Bytes += n
 	c.out.Next = next
 	c.remainingBytes -= n

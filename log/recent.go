@@ -22,14 +22,24 @@ type recentData struct {
 	newest     atomic.Uint32 // number of the active WAL file
 	diskReads  atomic.Int64  // bytes that Log.Read has found evicted from the ring; ioSelector resets it
 	largeReads atomic.Int64  // likewise, bytes of large spans that it has found in the ring
+
+	// The end of the WAL now, at the last maintenance, and at the one before. See read_verify.go.
+	end         *atomic.Uint64
+	lastEnd     uint64
+	justWritten atomic.Uint64
 }
 
-func newRecentData(o *Options) *recentData {
+func newRecentData(o *Options, end *atomic.Uint64) *recentData {
 	files := o.RecentBytes / o.FileBytes
-	return &recentData{ring: ring.New(o.Env.Clock, o.RecentBytes, o.FileBytes), mappings: mapped.New(int(files), o.FileBytes), maxFiles: uint32(files)}
+	return &recentData{
+		ring: ring.New(o.Env.Clock, o.RecentBytes, o.FileBytes), mappings: mapped.New(int(files), o.FileBytes), maxFiles: uint32(files), end: end,
+	}
 }
 
+// expire is called at each maintenance.
 func (r *recentData) expire(retention time.Duration) {
+	r.justWritten.Store(r.lastEnd)
+	r.lastEnd = r.end.Load()
 	r.ring.Expire(retention)
 	r.mappings.Sweep()
 }

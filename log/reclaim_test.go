@@ -399,6 +399,27 @@ func TestProducersSlowDownOnlyWhileReclamationIsBehind(t *testing.T) {
 	})
 }
 
+func TestPostponableAppendsKeepTheRateWithoutSleeping(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		f := smallFrames(t, 2, withReserve)
+		f.e.rewrite.measureExcess()
+		f.setFree(24 << 20) // 1 MiB/s
+		began, end := time.Now(), f.kept.Ends().Next
+		var delays []time.Duration
+		var err error
+		for err == nil && len(delays) < 100 {
+			var r Appended
+			r, err = f.kept.Append(Append{Data: spec{n: 1, size: 256 << 10}.batch(t), Postponable: true})
+			delays = append(delays, r.Delay)
+		}
+		appended := f.kept.Ends().Next - end
+		if !errors.Is(err, ErrThrottled) || appended != 5 || slices.Contains(delays, 0) || time.Since(began) > 0 {
+			t.Errorf("%d appends took %v, with the delays %v, and then: %v", appended, time.Since(began), delays, err)
+		}
+	})
+}
+
 func TestThrottleDelayIsBounded(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {

@@ -70,6 +70,9 @@ func (t *fileTable) takeTail(id uint32, now time.Time) time.Time {
 		return now
 	}
 	delete(t.spares.tails, id)
+	if own.since.After(now) {
+		return now
+	}
 	return own.since
 }
 

@@ -204,7 +204,8 @@ func TestOnlySparesOfEarlierProcessAreRecycled(t *testing.T) {
 		first, second := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 		fill(t, e, second, 3)
 		fill(t, e, first, 3)
-		die(t, e, first)
+		must(t, first.AdvanceStart(first.Ends().Next)) // the spares of a deleted log would not outlast the process
+		must(t, e.Retain())
 		spares := e.Stats().Spares
 		if spares == 0 {
 			t.Fatal("nothing was kept")

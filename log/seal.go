@@ -47,6 +47,8 @@ type sealer struct {
 	mu   sync.Mutex
 	cond sync.Cond // wakes the goroutine and the callers of wait
 
+	logsDeleted atomic.Bool // the catalog has the deletion of a log that the unlinker has not noticed
+
 	full         []*file               // files to seal, in order
 	touched      map[uint32][]*Log     // by file, the logs that it changed
 	captures     map[uint32][]*capture // by file, the captures that were made early

@@ -21,11 +21,17 @@ type indexChange struct {
 	erased   catalog.TopicSet // topics with explicit deletions, of logs that may have expired records on the disk
 	// untiered has the new log start offset of the logs whose records have left an object store.
 	untiered map[tp]offset
+	// deletedLogs has the logs whose deletion the change seals, and holdsDeleted the files with bytes of deleted logs (expiry_logs.go).
+	deletedLogs  map[tp]bool
+	holdsDeleted map[uint32]bool
 }
 
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
-	return &indexChange{Batch: s.e.index.NewBatch(s.worker, s.fileInfo), s: s, deleted: map[tp]bool{}, untiered: map[tp]offset{}}
+	return &indexChange{
+		Batch: s.e.index.NewBatch(s.worker, s.fileInfo), s: s,
+		deleted: map[tp]bool{}, untiered: map[tp]offset{}, deletedLogs: map[tp]bool{}, holdsDeleted: map[uint32]bool{},
+	}
 }
 
 // updateCatalog applies the change to the catalog after the index has ingested it. sealer.mu is held.
@@ -35,6 +41,9 @@ func (b *indexChange) updateCatalog() {
 	}
 	for _, id := range b.Unlinked {
 		b.s.catalog.Remove(id)
+	}
+	if len(b.deletedLogs) > 0 {
+		b.s.logsDeleted.Store(true)
 	}
 }
 
@@ -61,6 +70,9 @@ func (b *indexChange) updateCatalogInParts() {
 
 // commit applies a change that seals no WAL file to the index and the catalog.
 func (b *indexChange) commit() error {
+	if err := b.purgeDeletedLogs(); err != nil {
+		return err
+	}
 	b.SetFiles()
 	if err := b.s.ingest(b); err != nil {
 		return err
@@ -101,6 +113,9 @@ func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error)
 	if err := b.endTieredDelays(); err != nil {
 		return nil, err
 	}
+	if err := b.purgeDeletedLogs(); err != nil {
+		return nil, err
+	}
 	b.SetFiles()
 	state := stored.EngineState{Sealed: f.id, End: f.end, Sequence: f.sequence}
 	if newest := max(s.e.sync.syncedPosition().File(), s.storedNewest); newest > f.id {
@@ -129,6 +144,9 @@ func (b *indexChange) storeEngineState(state stored.EngineState) {
 func (b *indexChange) addCapture(c *capture) error {
 	b.s.worker.Yield()
 	id := c.log.id
+	if c.changes.deleted {
+		b.deletedLogs[id] = true
+	}
 	if err := b.removeObsoleteKeys(c); err != nil {
 		return err
 	}

@@ -366,6 +366,9 @@ func (p *replacement) insertRun(i int, start, end offset) error {
 	}
 	if deleted {
 		p.b.markDeleted(p.id, p.f.id)
+		if p.b.s.e.lookup(p.id) == nil {
+			p.b.holdsDeleted[p.f.id] = true
+		}
 	}
 	return nil
 }

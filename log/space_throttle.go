@@ -38,23 +38,31 @@ func (t *spaceThrottle) update(headroom int64, reclaiming bool) {
 	t.rate.Store(rate)
 }
 
-// wait delays an append of n bytes, or until stop is closed.
-func (t *spaceThrottle) wait(clock env.Clock, stop <-chan struct{}, n int) {
+// take charges an append of n bytes, and returns its delay. It charges nothing if the earlier appends already need the longest delay.
+func (t *spaceThrottle) take(clock env.Clock, n int) (delay time.Duration, charged bool) {
 	rate := t.rate.Load()
 	if rate == 0 {
-		return
+		return 0, true
 	}
-	clock = env.RunningClock(clock)
 	t.mu.Lock()
-	now, delay := clock.Now(), maxThrottleDelay
-	if t.limiter.Debt(now) < maxThrottleDelay {
-		delay = min(t.limiter.Take(now, int64(n), rate, throttleBurst), delay)
+	defer t.mu.Unlock()
+	now := env.RunningClock(clock).Now()
+	if t.limiter.Debt(now) >= maxThrottleDelay {
+		return maxThrottleDelay, false
 	}
-	t.mu.Unlock()
-	if delay < minPause {
+	if delay = t.limiter.Take(now, int64(n), rate, throttleBurst); delay < minPause {
+		return 0, true
+	}
+	return min(delay, maxThrottleDelay), true
+}
+
+// wait delays an append of n bytes, or until stop is closed.
+func (t *spaceThrottle) wait(clock env.Clock, stop <-chan struct{}, n int) {
+	delay, _ := t.take(clock, n)
+	if delay == 0 {
 		return
 	}
-	timer := clock.NewTimer(delay)
+	timer := env.RunningClock(clock).NewTimer(delay)
 	defer timer.Stop()
 	select {
 	case <-timer.C():

@@ -94,7 +94,7 @@ type Options struct {
 	SortedFileBytes int64
 	// DeletionDeadline is the time within which deleted records leave the disk, even if space is plentiful (24 h).
 	DeletionDeadline time.Duration
-	// ExpiryDelay is the additional time for records that have merely expired (14 times DeletionDeadline). Negative: none.
+	// ExpiryDelay is the additional time for records that have merely expired (6 times DeletionDeadline). Negative: none.
 	ExpiryDelay time.Duration
 	// QuarantineTime is how long a quarantined log is kept (7 days).
 	QuarantineTime time.Duration
@@ -266,6 +266,9 @@ type Append struct {
 	Unawaited bool
 	// NoWait exempts a small append from back-pressure, for a caller that must not block.
 	NoWait bool
+	// Postponable is for a caller that serves many logs, and so must not sleep while a nearly full disk slows appends down. It gets
+	// Appended.Delay instead, or ErrThrottled.
+	Postponable bool
 	// Priority admits the append before those of producers. OriginCoordinator implies it.
 	Priority bool
 	// Backlog estimates the bytes that the caller is trying to append, to any log. Under back-pressure, an append with a small backlog
@@ -285,6 +288,7 @@ type Appended struct {
 	LogStart      kafkaproto.Offset
 	LogAppendTime kafkaproto.Timestamp // -1 unless stamped
 	Duplicate     bool                 // the log has the batch already, at First to Last
+	Delay         time.Duration        // how long a Postponable caller must wait before its next append to the log
 }
 
 // ReadRequest requests whole batches with offsets in [From, UpTo).
@@ -298,7 +302,8 @@ type ReadRequest struct {
 	MaxSpans int
 	// Deferrable allows an empty, Limited result at Options.MaxReadFiles even with MinOneBatch. The caller retries later.
 	Deferrable bool
-	// Consumer marks the read of a consumer. If it stops, the engine keeps the log's next records in the page cache for a while.
+	// Consumer marks the read of a consumer. If it stops, the engine keeps the log's next records in the page cache for a while. The
+	// caller must use VerifyReads or AppendVerified before it passes the records on.
 	Consumer bool
 }
 
@@ -310,8 +315,9 @@ type Read struct {
 	// Limited reports that the limit on spans or open files ended the read before UpTo.
 	Limited bool
 
-	files  []*file
-	pinned []pinnedSpan
+	files      []*file
+	pinned     []pinnedSpan
+	unverified []unverifiedSpan
 	// release is set if the spans are of other files, see ReadOf.
 	release func()
 	// Memory for the usual case of one span.

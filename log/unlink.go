@@ -46,6 +46,8 @@ type unlinker struct {
 	counted   int64            // the part of dead that is in the index
 	uncounted bool             // dead is incomplete
 
+	logsDeletedAt, purgedUpTo time.Time // see staleBefore
+
 	foundTails     bool
 	swept          time.Time
 	nextCheckpoint time.Time
@@ -133,7 +135,7 @@ func (u *unlinker) sweepInterval() time.Duration {
 
 // dropStale removes the stale bytes of recycled files before their deletion deadline (recycle_tails.go).
 func (u *unlinker) dropStale(now time.Time) error {
-	e, staleBefore := u.e, now.Add(-u.sweepInterval())
+	e, staleBefore := u.e, u.staleBefore(now)
 	err := errors.Join(u.findTails(), e.files.removeSpares(staleBefore))
 	active := e.files.lookup(position(e.write.publishedEnd.Load()).File())
 	if active != nil && active.staleEnd > 0 && !active.staleSince.After(staleBefore) {
@@ -152,14 +154,22 @@ func (u *unlinker) close() {
 	if u.e.Failed() != nil {
 		return
 	}
-	if err := u.trimTails(u.e.env.Clock.Now()); err != nil {
+	now := u.e.env.Clock.Now()
+	err := u.trimTails(now)
+	if u.sparesHaveDeletedLogs() {
+		err = errors.Join(err, u.e.files.removeSpares(now))
+	}
+	if err != nil {
 		u.e.reportRetriable("trim WAL files", err)
 	}
 }
 
-// sweep periodically seals the active file if it has a deletion, and at once if it has those of many logs.
+// sweep periodically seals the active file if it has a deletion, soon if that is of a log with records, and at once if it has those of
+// many logs.
 func (u *unlinker) sweep(now time.Time) (err error) {
-	if u.e.seal.deletionsIn(position(u.e.write.publishedEnd.Load()).File()) >= maxUnsealedDeletions {
+	active := position(u.e.write.publishedEnd.Load()).File()
+	logs := u.e.seal.deletionsIn(active)
+	if logs >= maxUnsealedDeletions || (logs > 0 && u.newest == active && now.Sub(u.oldest) >= u.e.opts.logPurgeDelay()) {
 		return u.e.sealActive()
 	}
 	if now.Sub(u.swept) < u.sweepInterval() {
@@ -309,9 +319,17 @@ func (u *unlinker) unlink(files deadFiles, roster bool) error {
 	if err := u.checkpoint(files, roster); err != nil {
 		return err
 	}
+	purged := map[uint32]bool{}
+	for _, f := range files {
+		purged[f.id] = f.purged
+	}
 	for i, id := range dead {
 		e.background.removalBacklog.Store(int64(len(dead)-i-1) * e.opts.FileBytes)
-		if err := e.files.retire(id, e.env.Clock.Now()); err != nil {
+		since := e.env.Clock.Now()
+		if purged[id] { // as a spare, it must be overwritten soon
+			since = since.Add(e.opts.logPurgeDelay() - u.sweepInterval())
+		}
+		if err := e.files.retire(id, since); err != nil {
 			return err
 		}
 		e.seal.noteUnlinked(id)

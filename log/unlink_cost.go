@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
@@ -57,6 +58,7 @@ type deadFile struct {
 	gain          int64
 	due           bool
 	deleted       bool // it has deleted records
+	purged        bool // they are due, or nearly so
 	deletions     bool // it has a roster or the deletion of a log
 }
 
@@ -141,7 +143,8 @@ func (u *unlinker) describe(ids []uint32) deadFiles {
 		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
 		files[i] = deadFile{
 			id: id, sourceWAL: f.SourceWAL, gain: max(f.Allocated(), minFileGain), deleted: f.DeletedAt != 0, deletions: f.Deletions,
-			due: overdue || unknown || f.Corrupt || low && (hadRecords || e.Full()) || f.Kind == format.FileLinked,
+			purged: f.DeletedAt != 0 && int64(f.DeletedAt) <= purgeBefore+int64(e.opts.logPurgeDelay()/time.Second),
+			due:    overdue || unknown || f.Corrupt || low && (hadRecords || e.Full()) || f.Kind == format.FileLinked,
 		}
 	}
 	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.sourceWAL, b.sourceWAL), cmp.Compare(a.id, b.id)) })

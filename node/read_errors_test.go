@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
@@ -92,9 +93,9 @@ type bothTopics struct {
 	got map[string]string
 }
 
-func consumeBoth(t *testing.T, n *Node) *bothTopics {
-	c := client(t, n, kgo.ConsumeTopics("orders", "intact"), kgo.MetadataMinAge(100*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))
-	return &bothTopics{t, c, map[string]string{}}
+func consumeBoth(t *testing.T, n *Node, opts ...kgo.Opt) *bothTopics {
+	opts = append(opts, kgo.ConsumeTopics("orders", "intact"), kgo.MetadataMinAge(100*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))
+	return &bothTopics{t, client(t, n, opts...), map[string]string{}}
 }
 
 func (b *bothTopics) await(orders string) {
@@ -108,6 +109,32 @@ func (b *bothTopics) await(orders string) {
 		}
 		return nil
 	})
+}
+
+// Not in a bubble, like the next test. The clients do not check CRCs, as is librdkafka's default.
+func TestConsumersReceiveNoCorruptBatch(t *testing.T) {
+	for name, kind := range map[string]kgo.Opt{"consumer": kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), "share group": kgo.ShareGroup("workers")} {
+		t.Run(name, func(t *testing.T) {
+			disk := env.NewMem()
+			nodes, _ := startThreeOn(t, [4]env.FS{1: disk, 2: env.NewMem(), 3: env.NewMem()}, "log.scrub.bytes.per.second=0", "log.cleaner.backoff.ms=100")
+			topicsOn(t, nodes[1], 1, 2, 3)
+			c := client(t, nodes[2])
+			produce(t, c, "orders", "to-be-damaged")
+			earliest := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+			}}}
+			if _, err := earliest.RequestWith(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+			corruptWAL(t, disk, "to-be-damaged")
+			consumeBoth(t, nodes[2], kind, kgo.DisableFetchCRCValidation()).await("012to-be-damaged")
+			await(t, "another leader, and all replicas in sync", nodes[1:], func(img *controller.Image) bool {
+				p := partitionOf(img, "orders")
+				return p.LeaderEpoch > 0 && len(p.ISR) == 3
+			})
+		})
+	}
 }
 
 // Not in a bubble: the consumer repeats a failed fetch without a pause.

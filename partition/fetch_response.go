@@ -23,7 +23,8 @@ func be64(v int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(v))
 type followerAppend struct {
 	f       *followerState
 	bytes   int
-	written chan error // receives the result of the write; has capacity 1
+	written chan error    // receives the result of the write; has capacity 1
+	delay   time.Duration // of the next fetch, because the disk is nearly full
 }
 
 // followerTruncation is a partition whose log must be truncated or replaced.
@@ -134,8 +135,12 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 		if f.throttled() {
 			fc.m.throttles.incoming.record(len(records), now)
 		}
-		t := followerAppend{f, len(records), make(chan error, 1)}
-		inlineLog, err := f.append(records, inline, func(err error) { t.written <- err })
+		written := make(chan error, 1)
+		inlineLog, delay, err := f.append(records, inline, func(err error) { written <- err })
+		if errors.Is(err, log.ErrThrottled) {
+			fc.appended(f, now, delay) // the log is unchanged, so the records are fetched again
+			return
+		}
 		if errors.Is(err, log.ErrFull) {
 			err = errors.Join(err, f.advanceLogStart()) // records that the leader has already deleted may be filling the disk
 		}
@@ -148,7 +153,7 @@ func (fc *fetchCycle) handlePartition(f *followerState, p *kmsg.FetchResponseTop
 			inlineLog.WriteInline(nil)
 		}
 		f.p.topic.Load().traffic.replicationBytesIn.Add(uint64(len(records)))
-		*appends = append(*appends, t)
+		*appends = append(*appends, followerAppend{f, len(records), written, delay})
 	case replication.DoTruncate, replication.DoReset, replication.DoListOffsets, replication.DoAdopt:
 		*truncations = append(*truncations, followerTruncation{f: f, action: action})
 	default:
@@ -254,15 +259,29 @@ func (fc *fetchCycle) finishAppends(appends []followerAppend) {
 			fc.delay(t.f, now)
 			continue
 		}
-		local := t.f.p.localLog()
 		bytes += t.bytes
 		durable = durable || t.f.syncsAtOnce()
-		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
-		if fc.followLogStart(t.f, now) {
-			fc.includeInNext(t.f)
-		}
+		fc.appended(t.f, now, t.delay)
 	}
 	fc.awaitsSync = fc.pipelined && durable && (fc.inFlight > 0 || fc.deferFetch(bytes))
+}
+
+// appended completes a partition's append, and schedules its next fetch.
+func (fc *fetchCycle) appended(f *followerState, now time.Time, delay time.Duration) {
+	local := f.p.localLog()
+	f.update(func(rf *replication.Follower) {
+		rf.Appended(local)
+		if delay > 0 {
+			rf.Postpone(now.Add(delay))
+		}
+	})
+	switch {
+	case !fc.followLogStart(f, now):
+	case delay > 0:
+		fc.delay(f, now)
+	default:
+		fc.includeInNext(f)
+	}
 }
 
 // awaitFlushed waits until the appends to durable topics are synced, for at most replica.fetch.wait.max.ms.

@@ -240,20 +240,23 @@ func (f *followerState) backOff(now time.Time, err error) {
 }
 
 // append appends fetched records to the log. If err is nil, written is called once. If inlineLog is not nil, the caller
-// must write the records inline (Log.WriteInline).
-func (f *followerState) append(records []byte, writeInline bool, written func(error)) (inlineLog *log.Log, err error) {
+// must write the records inline (Log.WriteInline). delay is log.Appended.Delay: sleeping here would hold up all partitions of the
+// fetcher, including those of the internal topics.
+func (f *followerState) append(records []byte, writeInline bool, written func(error)) (inlineLog *log.Log, delay time.Duration, err error) {
 	p := f.p
 	p.roleMu.RLock()
 	defer p.roleMu.RUnlock()
 	if !f.isCurrent() {
-		return nil, errEpochChanged
+		return nil, 0, errEpochChanged
 	}
 	l := p.log()
-	_, err = l.Append(log.Append{Data: records, Follower: true, Origin: log.OriginReplication, Priority: true, Inline: writeInline, Done: written})
+	appended, err := l.Append(log.Append{
+		Data: records, Follower: true, Origin: log.OriginReplication, Priority: true, Postponable: true, Inline: writeInline, Done: written,
+	})
 	if writeInline && err == nil {
 		inlineLog = l
 	}
-	return inlineLog, err
+	return inlineLog, appended.Delay, err
 }
 
 // errEpochChanged aborts work that was started for a leader epoch or a role that has ended. It is not reported to the

@@ -69,7 +69,7 @@ var ownKeys = []Key{
 	{Name: "log.deletion.deadline.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Meaning: Own,
 		Doc: "Time within which deleted records are removed from the disk, even if that requires rewriting files that are mostly live."},
 	{Name: "log.deletion.expiry.delay.ms", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
-		Doc: "Time added to log.deletion.deadline.ms for expired records that are costly to erase. -1: 14 times the deadline. 0: none, which costs more writes."},
+		Doc: "Time added to log.deletion.deadline.ms for expired records that are costly to erase. -1: 6 times the deadline. 0: none, which costs more writes."},
 	{Name: "log.dir.slow.sync.ms", Type: Int, Default: "250", Valid: atLeast(0), Meaning: Own,
 		Doc: "Sync duration from which a log directory that is far slower than other brokers' gives up its leaderships and leaves ISRs. 0: never."},
 	{Name: "log.dir.stall.timeout.ms", Type: Int, Default: "15000", Valid: atLeast(0), Meaning: Own,

@@ -106,7 +106,7 @@ func (c *Config) shadowed() []Warning {
 	}
 	const deadline, delay = "log.deletion.deadline.ms", "log.deletion.expiry.delay.ms"
 	if c.Origin(deadline) != OriginDefault && c.Origin(delay) == OriginDefault {
-		warnings = append(warnings, Warning{Key: deadline, Text: "records that expire by retention may stay on disk 15 times as long: set " +
+		warnings = append(warnings, Warning{Key: deadline, Text: "records that expire by retention may stay on disk 7 times as long: set " +
 			delay + " to 0 to apply the deadline to them as release 0.4.0 did, or to -1 to accept the delay"})
 	}
 	for _, names := range [][]string{

@@ -203,6 +203,9 @@ func (f *Follower) Failed(now time.Time) {
 	}
 }
 
+// Postpone sets RetryAt without counting a failure.
+func (f *Follower) Postpone(until time.Time) { f.retryAt = until }
+
 // diverged returns the truncation for a response with a diverging epoch. Several steps may be needed: if the logs still
 // differ, the next response has an older epoch (see Truncation).
 //

@@ -228,7 +228,10 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 		return scanResult{err: res.Err}
 	}
 	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
-	f.err = f.scan(limit)
+	f.err = log.VerifyReads(res.Read)[res.Read]
+	if f.err == nil {
+		f.err = f.scan(limit)
+	}
 	if f.err == nil {
 		f.err = sp.validator.validate(&f, sp.part.ValidatedFrom(sp.epoch))
 	}

@@ -178,8 +178,8 @@ func (c *Catalog) SetErasure(enabled bool) {
 	*c = next
 }
 
-// erasable reports whether erasure may be tried on a file. Small frames would leave no whole block to free.
-func (c *Catalog) erasable(f *File) bool {
+// Erasable reports whether erasure may be tried on a file. Small frames would leave no whole block to free.
+func (c *Catalog) Erasable(f *File) bool {
 	return c.Erasure && !c.mustCopy[f.ID] && !c.Limits.SmallFrames(f)
 }
 
@@ -293,7 +293,7 @@ func (c *Catalog) accountUnsorted(f *File, sign int64) {
 // accountDead accounts for a file in the queue of the job that frees its dead bytes, and reports whether there is one.
 func (c *Catalog) accountDead(f *File, dead, sign int64) bool {
 	unerased := f.unerasedBytes()
-	erase := c.erasable(f) && unerased >= max(c.Limits.DeadBytes, dead/2) // see erasure.isWorthwhile
+	erase := c.Erasable(f) && unerased >= max(c.Limits.DeadBytes, dead/2) // see erasure.isWorthwhile
 	switch {
 	case erase && f.OnlyExpired():
 		c.eraseExpired.change(sign, expiredRank(f.Live, unerased), f, unerased)

@@ -233,7 +233,7 @@ func (p *Picker) lastResort() Step {
 			return s
 		}
 		for f := range c.Files(q) {
-			if c.erasable(f) && (!f.Erasure.SmallHoles || f.unerasedBytes() > 0) {
+			if c.Erasable(f) && (!f.Erasure.SmallHoles || f.unerasedBytes() > 0) {
 				return Step{Kind: JobErase, Files: []*File{f}, SmallHoles: true}
 			}
 		}
@@ -333,7 +333,7 @@ func (p *Picker) purge() Step {
 		if _, postponed := c.retryAt[f.ID]; postponed || p.busy[f.ID] {
 			continue
 		}
-		if !c.erasable(f) {
+		if !c.Erasable(f) {
 			if len(erasable) > 0 || !p.extend(&s, f) {
 				break
 			}

@@ -27,6 +27,8 @@ type cache struct {
 	space *diskspace.Dir
 	clock env.Clock
 	dir   string
+	// corrupt is called when a file has other bytes than were written.
+	corrupt func(chunkOrigin, error)
 
 	mu           sync.Mutex
 	memory, disk medium
@@ -63,6 +65,7 @@ type chunk struct {
 	data     []byte         // nil on disk
 	buf      *[1 << 20]byte // holds data, if that is from chunkBuffers
 	name     string         // of the file; empty in memory
+	sums     []uint32       // of the file's blocks; see verify
 	medium   *medium
 
 	// Guarded by cache.mu.
@@ -102,7 +105,7 @@ func newCache(o *Options) (*cache, error) {
 		return nil, fmt.Errorf("create the tiered storage cache: %w", err)
 	}
 	c := &cache{
-		fs: o.Env.FS, space: space, clock: o.Env.Clock, dir: o.Dir,
+		fs: o.Env.FS, space: space, clock: o.Env.Clock, dir: o.Dir, corrupt: o.reportCorruptCache,
 		memory: medium{maxSize: cmp.Or(o.ChunkMemoryBytes, defaultChunkMemoryBytes)}, disk: medium{maxSize: o.CacheBytes},
 		chunks: map[chunkKey]*chunk{}, claimed: map[chunkKey]int64{}, seen: map[chunkKey]bool{}, unreadIn: map[string]int64{},
 	}

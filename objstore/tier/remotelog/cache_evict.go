@@ -189,6 +189,7 @@ func (c *cache) write(k *chunk, data []byte) (written bool, err error) {
 	written, err = c.space.WriteCache(name, data, false)
 	if written {
 		k.name = name
+		k.sums = blockSums(data)
 	}
 	return written, err
 }

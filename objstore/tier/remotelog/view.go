@@ -103,6 +103,14 @@ func (c *cache) span(k *chunk, at int64, length int) (env.Span, error) {
 	if k.data != nil {
 		return env.InMemory(k.data, at-k.from, length), nil
 	}
+	span, err := c.fileSpan(k, at, length)
+	if err == nil {
+		err = c.verify(k, span)
+	}
+	return span, err
+}
+
+func (c *cache) fileSpan(k *chunk, at int64, length int) (env.Span, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if k.file == nil && c.openFiles >= maxOpenChunks {

@@ -2,12 +2,14 @@ package remotelog
 
 import (
 	"bytes"
+	"errors"
 	"strconv"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
 
@@ -34,6 +36,30 @@ func (l *limitedFS) Open(name string) (env.File, error) {
 func (f limitedFile) Close() error {
 	f.fs.left.Add(1)
 	return f.File.Close()
+}
+
+func TestCorruptCacheFileIsEvicted(t *testing.T) {
+	machine := env.System()
+	machine.FS = emptyDisk{env.NewMem()}
+	reports := 0
+	failed := func(kafkaproto.TopicPartition, string, error) { reports++ }
+	c, err := newCache(&Options{Env: machine, Dir: "/cold", CacheBytes: 1 << 30, ChunkMemoryBytes: 1, Events: Events{Failed: failed}})
+	must(t, err)
+	const size, flipped = 3*sumBytes + 100, 3*sumBytes + 50
+	buf := new([1 << 20]byte)
+	must(t, c.put(chunkKey{"object", 0}, chunkOrigin{lead: &Lead{}}, buf, size, 0))
+	v := c.view("object", 0)
+	defer v.release()
+	f, err := machine.FS.OpenReadWrite(v.chunks[0].name)
+	must(t, err)
+	_, err = f.WriteVAt([][]byte{{1}}, flipped)
+	must(t, errors.Join(err, f.Close()))
+
+	_, err = v.spans(10, 3*sumBytes)
+	must(t, err)
+	if _, err := v.spans(10, size); err == nil || reports != 1 || len(c.chunks) > 0 {
+		t.Errorf("the read returned %v, with %d reports, and left %d chunks", err, reports, len(c.chunks))
+	}
 }
 
 func TestUnsentResponsesKeepFewCacheFilesOpen(t *testing.T) {

@@ -1,0 +1,89 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+func consumerRead(t *testing.T, l *Log, from offset, cursor *Cursor) *Read {
+	t.Helper()
+	r, err := l.Read(ReadRequest{From: from, UpTo: l.Ends().Written, MaxBytes: 16 << 20, Consumer: true, Cursor: cursor})
+	must(t, err)
+	t.Cleanup(r.Release)
+	return r
+}
+
+// No checksum of a batch covers its leader epoch, and a wrong one changes no record.
+func TestVerificationFindsAFlipInAnyByte(t *testing.T) {
+	t.Parallel()
+	const leaderEpochAt, magicAt = 12, 16
+	for at := range int64(kafkaproto.BatchHeaderLen + 8) {
+		if at >= leaderEpochAt && at < magicAt {
+			continue
+		}
+		testwait.Bubble(t, func(t *testing.T) {
+			d := newFailingDisk(t)
+			batch, err := d.victim.Read(ReadRequest{From: 4, UpTo: 5, MaxBytes: 1 << 20})
+			must(t, err)
+			flipBit(d.world, batch.Spans[0].File.(*spanFile).owner.path, 8*(batch.Spans[0].Pos+at)+7)
+			batch.Release()
+
+			victim, other := consumerRead(t, d.victim, 0, nil), consumerRead(t, d.other, 0, nil)
+			failed := VerifyReads(victim, other)
+			if !errors.Is(failed[victim], ErrCorrupt) || !errors.Is(failed[victim], kafkaproto.ErrKafkaStorageError) || failed[other] != nil {
+				t.Fatalf("byte %d: %v", at, failed)
+			}
+			d.pass()
+			before := consumerRead(t, d.victim, 0, nil)
+			if failed := VerifyReads(before); failed != nil || before.Next < 3 || before.Next > 4 || d.corruptions.Load() != 1 {
+				t.Errorf("byte %d: after %d reports, a read ends at %d: %v", at, d.corruptions.Load(), before.Next, failed)
+			}
+		})
+	}
+}
+
+func TestVerificationCoversBatchesOfAnySize(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manualWithLargeFiles)
+		logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))}
+		for i := range 24 {
+			mustAppend(t, logs[i%2], spec{n: 1, size: 20 + i*i*i*100, text: fmt.Sprint("batch ", i, " ")})
+		}
+		if failed := VerifyReads(consumerRead(t, logs[0], 0, nil), consumerRead(t, logs[1], 1, nil)); failed != nil {
+			t.Fatal(failed)
+		}
+		flip(t, w.mem, "batch 23 ", 5*verifyBufferBytes)
+		intact, corrupt := consumerRead(t, logs[0], 0, nil), consumerRead(t, logs[1], 0, nil)
+		if failed := VerifyReads(intact, corrupt); len(failed) != 1 || !errors.Is(failed[corrupt], ErrCorrupt) {
+			t.Error(failed)
+		}
+	})
+}
+
+func TestOnlyTailingReadsSkipVerification(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		e := newWorld(t).open(manualWithLargeFiles)
+		l := mustLog(t, e, topic(1, 0))
+		var cursor Cursor
+		for i, step := range []struct {
+			intervals int
+			verified  bool
+		}{{0, true}, {0, false}, {1, false}, {2, true}, {0, false}} {
+			first := mustAppend(t, l, spec{size: 100}).First
+			for range step.intervals {
+				e.files.recent.expire(time.Minute)
+			}
+			if got := consumerRead(t, l, first, &cursor).NeedsVerification(); got != step.verified {
+				t.Errorf("read %d, after %d maintenance intervals, needs verification: %t", i, step.intervals, got)
+			}
+		}
+	})
+}
