@@ -117,9 +117,6 @@ const maxIdleReads = 100
 func newDecompressor(codec Codec, src []byte, max int, w *workspace) (io.ReadCloser, error) {
 	switch codec {
 	case CodecGzip:
-		if buf, ok := gunzipInMemory(src, max); ok {
-			return &memoryReader{left: buf, buf: buf}, nil
-		}
 		return newGzipReader(src)
 	case CodecSnappy:
 		return newSnappyReader(src, max, w)

@@ -5,29 +5,12 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
-
-	"github.com/streambus/streambus/kafkaproto/internal/gunzip"
 )
 
 var (
 	gzipReaders = sync.Pool{New: func() any { return new(gzipReader) }}
 	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 )
-
-// gunzipInMemory decompresses ordinary batches into a scratch buffer, twice as fast as gzipReader. If it returns false, src may still be
-// valid.
-func gunzipInMemory(src []byte, max int) ([]byte, bool) {
-	size, ok := gunzip.Size(src, min(max, maxScratch-gunzip.Slack))
-	if !ok {
-		return nil, false
-	}
-	buf := getScratch(size + gunzip.Slack)
-	if !gunzip.Decode(buf[:size+gunzip.Slack], src) {
-		putScratch(buf)
-		return nil, false
-	}
-	return buf[:size], true
-}
 
 type gzipReader struct {
 	gzip.Reader

@@ -4,6 +4,4 @@
 //
 // The input of every function may be malicious. Lengths are checked before they are used, memory is allocated for the bytes that have
 // arrived and not for a length that the sender claims, and no input causes a panic.
-//
-// Package internal/gunzip is a fast path for the gzip data that producers usually send.
 package kafkaproto
