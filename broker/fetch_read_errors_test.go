@@ -16,28 +16,32 @@ import (
 
 func TestTruncatedFileFailsOnlyItsPartitionOfAFetch(t *testing.T) {
 	for name, c := range map[string]struct {
-		version    int16
-		bytes      int
-		reconnects bool
+		version             int16
+		bytes               int
+		tailing, reconnects bool // a tailing consumer's read is not verified, and so fails only while it is sent
 	}{
-		"sendfile":        {12, 200 << 10, true},
-		"buffered":        {12, 1 << 10, true},
-		"down-conversion": {3, 1 << 10, false},
+		"verified":        {12, 1 << 10, false, false},
+		"sendfile":        {12, 200 << 10, true, true},
+		"buffered":        {12, 1 << 10, true, true},
+		"down-conversion": {3, 1 << 10, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startBroker(t, onDisk())
+			b := startBroker(t, onDisk(), func(s *brokerSetup) { s.maintenance = time.Hour })
 			b.createTopic("t", 2)
 			cl := b.dial()
 			cl.mustProduce("t", 0, "intact")
 			cl.mustProduce("t", 1, strings.Repeat("x", c.bytes))
+			req := fetchRequest("t", 1, 0)
+			req.Version = c.version
+			addFetch(req, "t", kafkaproto.TopicID{}, 0, 0)
+			if c.tailing {
+				roundTrip[*kmsg.FetchResponse](cl, req)
+			}
 			read := b.partition("t", 1).Read(partition.ReadRequest{MaxBytes: 1 << 20, ReplicaID: -1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}).Read
 			span := read.Spans[0]
 			must(t, os.Truncate(span.File.Name(), span.Pos+int64(span.Len)/2))
 			read.Release()
 
-			req := fetchRequest("t", 1, 0)
-			req.Version = c.version
-			addFetch(req, "t", kafkaproto.TopicID{}, 0, 0)
 			if c.reconnects {
 				cl.send(req)
 				must(t, cl.nc.SetReadDeadline(time.Now().Add(readTimeout)))

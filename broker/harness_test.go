@@ -66,21 +66,22 @@ type testBroker struct {
 
 // brokerSetup is what startBroker's options change.
 type brokerSetup struct {
-	settings  []string // key=value, as --set
-	prompt    bool
-	clock     env.Clock // for startServer outside a bubble, or one whose timers are the bubble's
-	events    Events
-	verifier  partition.Verifier
-	carrier   *remotelog.Carrier
-	onDisk    bool
-	keepsISR  bool
-	lease     func() time.Time
-	secure    bool
-	names     *security.PrincipalMapping
-	login     []LoginMechanism
-	nodeLogin *LoginMechanism
-	audit     *audit.Log
-	logLevel  slog.Level
+	maintenance time.Duration // the engine's interval; 0: its default
+	settings    []string      // key=value, as --set
+	prompt      bool
+	clock       env.Clock // for startServer outside a bubble, or one whose timers are the bubble's
+	events      Events
+	verifier    partition.Verifier
+	carrier     *remotelog.Carrier
+	onDisk      bool
+	keepsISR    bool
+	lease       func() time.Time
+	secure      bool
+	names       *security.PrincipalMapping
+	login       []LoginMechanism
+	nodeLogin   *LoginMechanism
+	audit       *audit.Log
+	logLevel    slog.Level
 
 	authorizer authorizer
 }
@@ -143,7 +144,9 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	must(t, b.env.FS.MkdirAll(path))
 	dir, err := log.OpenDirectory(b.env, path, 1)
 	must(t, err)
-	b.engine, err = log.Open(log.Options{Directory: dir, Env: b.env, FlushPolicy: partition.FlushPolicy(cfg), FileBytes: fileBytes(set.onDisk)})
+	b.engine, err = log.Open(log.Options{
+		Directory: dir, Env: b.env, FlushPolicy: partition.FlushPolicy(cfg), FileBytes: fileBytes(set.onDisk), MaintenanceInterval: set.maintenance,
+	})
 	must(t, err)
 	messenger := b.newCourier()
 	if set.verifier == nil {

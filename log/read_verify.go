@@ -86,7 +86,13 @@ func VerifyReads(reads ...*Read) (failed map[*Read]error) {
 			}
 			v.begin(spans[i].source, spans[joined-1].end)
 		}
-		if err := v.verify(&spans[i]); err != nil {
+		err := v.verify(&spans[i])
+		if err != nil && v.end > spans[i].end { // a read may have failed in a later span
+			joined = i + 1
+			v.begin(spans[i].source, spans[i].end)
+			err = v.verify(&spans[i])
+		}
+		if err != nil {
 			if failed == nil {
 				failed = map[*Read]error{}
 			}
