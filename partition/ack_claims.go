@@ -151,8 +151,8 @@ func (f *followerState) closeClaim(change controller.ClaimChange, offset kafkapr
 	}
 }
 
-// claimUpdate returns the update that is due, if any. stored is set if the metadata has a claim of this replica.
-func (p *Partition) claimUpdate(stored bool, now time.Duration) (_ controller.ClaimUpdate, due bool) {
+// claimUpdate returns the update that is due, if any.
+func (p *Partition) claimUpdate(stored controller.AckClaims, now time.Duration) (_ controller.ClaimUpdate, due bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := &p.claim
@@ -171,7 +171,7 @@ func (p *Partition) claimUpdate(stored bool, now time.Duration) (_ controller.Cl
 		c.acknowledged = p.acknowledged
 	}
 	committed := p.leader.HighWatermark() >= min(p.acknowledged, p.writtenEnd)
-	if !stored || !committed || now-c.idleSince < c.idleLimit {
+	if !committed || now-c.idleSince < c.idleLimit || !stored.Has(p.id, p.manager.nodeID) { // the lookup is last, because it is slow
 		return update, false
 	}
 	if c.phase == claimOpen {

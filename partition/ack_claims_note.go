@@ -14,11 +14,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// noteClaims, in meta.properties, lists the partitions with such claims, or is allClaims if there are more than maxNotedClaims.
 const (
-	noteClaims     = "streambus.claims"
-	allClaims      = "*"
-	maxNotedClaims = 1000
+	// noteClaims, in meta.properties, lists the partitions with such claims. The list must be exact: a replica that takes itself for a
+	// former leader reports its routine truncation as a loss.
+	noteClaims = "streambus.claims"
+	// allClaims is what release 0.9.0 writes in place of more than 1,000 partitions.
+	allClaims = "*"
 )
 
 // claimNote keeps that note equal to the partitions with claimState.noted.
@@ -67,9 +68,6 @@ func (n *claimNote) update(opening []*Partition) (failed []*Partition, remain bo
 		if p.claimNoted() {
 			words = append(words, claimWord(p.id))
 		}
-	}
-	if len(words) > maxNotedClaims {
-		words = []string{allClaims}
 	}
 	text := strings.Join(words, ",")
 	var err error

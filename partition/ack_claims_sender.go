@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -20,6 +21,9 @@ const claimSweepInterval = 500 * time.Millisecond
 type claimSender struct {
 	m    *Manager
 	note claimNote
+
+	stored      []kafkaproto.TopicPartition // this node's claims in the metadata, as of the last sweep; only run accesses it
+	storedStale atomic.Bool                 // they may have changed since
 
 	mu      sync.Mutex   // acquired under Partition.mu; no other lock is acquired under it
 	waiting []*Partition // for the next round
@@ -48,6 +52,12 @@ func (s *claimSender) start() {
 		s.running = true
 		s.wg.Go(s.run)
 	}
+}
+
+// metadataChanged is called after Manager.image has been replaced by one with other claims.
+func (s *claimSender) metadataChanged() {
+	s.storedStale.Store(true)
+	s.scheduleSweep()
 }
 
 // scheduleSweep follows a change of the claims in the metadata, and each sweep that has found any.
@@ -115,23 +125,27 @@ func (s *claimSender) run() {
 		if !ok {
 			return
 		}
-		claims := controller.AckClaims{Image: s.m.image.Load()}
 		if sweep {
-			partitions = append(partitions, s.m.claimedPartitions(claims)...)
+			partitions = s.appendStored(partitions)
 			if len(partitions) > 0 {
 				s.scheduleSweep()
 			}
 		}
 		slices.SortStableFunc(partitions, func(a, b *Partition) int { return a.id.Compare(b.id) })
 		for chunk := range slices.Chunk(slices.Compact(partitions), maxProposed) {
-			s.send(chunk, claims)
+			s.send(chunk)
 		}
 	}
 }
 
-func (m *Manager) claimedPartitions(claims controller.AckClaims) (partitions []*Partition) {
-	for _, id := range claims.Of(m.nodeID) {
-		if p, err := m.Partition(id); err == nil {
+// appendStored appends the partitions in which the metadata has a claim of this node.
+func (s *claimSender) appendStored(partitions []*Partition) []*Partition {
+	if s.storedStale.Swap(false) {
+		s.stored = controller.AckClaims{Image: s.m.image.Load()}.Of(s.m.nodeID)
+	}
+	partitions = slices.Grow(partitions, len(s.stored))
+	for _, id := range s.stored {
+		if p, err := s.m.Partition(id); err == nil {
 			partitions = append(partitions, p)
 		}
 	}
@@ -139,14 +153,15 @@ func (m *Manager) claimedPartitions(claims controller.AckClaims) (partitions []*
 }
 
 // send sends the updates that are due in one command, and passes the results to their partitions.
-func (s *claimSender) send(partitions []*Partition, claims controller.AckClaims) {
+func (s *claimSender) send(partitions []*Partition) {
 	m := s.m
+	claims := controller.AckClaims{Image: m.image.Load()}
 	self, _ := m.broker(m.nodeID)
 	c := controller.UpdateClaims{BrokerID: m.nodeID, BrokerEpoch: self.Epoch}
 	var due []*Partition
 	now := m.elapsed()
 	for _, p := range partitions {
-		update, ok := p.claimUpdate(claims.Has(p.id, m.nodeID), now)
+		update, ok := p.claimUpdate(claims, now)
 		if ok {
 			due = append(due, p)
 			c.Updates = append(c.Updates, update)

@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/replication"
 )
 
 func (c *testCluster) claimed(id kafkaproto.TopicPartition, node int32) bool {
@@ -68,6 +71,97 @@ func TestFormerLeaderReportsTheRecordsThatItTruncates(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// replicasOn returns the assignment of n partitions with the same replicas.
+func replicasOn(n int, replicas ...int32) [][]int32 { return slices.Repeat([][]int32{replicas}, n) }
+
+// openClaims writes a record with acks=1 to each of a topic's first n partitions on node 1.
+func (c *testCluster) openClaims(topic kafkaproto.TopicID, n int) {
+	var writes sync.WaitGroup
+	for i := range n {
+		writes.Go(func() {
+			got := c.produceTo(1, kafkaproto.TopicPartition{Topic: topic, Partition: kafkaproto.PartitionID(i)}, 1, batch("acknowledged"))
+			if got.Err != nil {
+				c.t.Error(got.Err)
+			}
+		})
+	}
+	writes.Wait()
+}
+
+func TestManyNotedClaimsReportOnlyRealLosses(t *testing.T) {
+	const partitions = 1001 // release 0.9.0 notes at most 1,000 by name
+	testwait.Bubble(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=3600000")
+		c.timeout = 3 * time.Second
+		lossy := c.create("lossy", replicasOn(partitions, 1, 2))
+		safe := kafkaproto.TopicPartition{Topic: c.topicOn("safe", 1, 2)}
+		c.mustProduce(safe, "one")
+		c.net.isolate(2, true)
+		c.net.isolate(1, true)
+		if got := c.produceTo(1, safe, replication.AcksAll, batch("never acknowledged")); got.Err == nil {
+			t.Fatal("a write with acks=all succeeded without the follower")
+		}
+		c.openClaims(lossy, partitions)
+		c.nodes[1].crash(false)
+		c.net.isolate(1, false)
+		c.net.isolate(2, false)
+		c.nodes[1].start()
+		c.inSync(safe, 2)
+		for i := range partitions {
+			c.inSync(kafkaproto.TopicPartition{Topic: lossy, Partition: kafkaproto.PartitionID(i)}, 2)
+		}
+		reports := controller.UnprovenReplicas{Image: c.image()}
+		if losses := reports.PossibleLosses(safe.Topic); len(losses) != 0 {
+			t.Errorf("a record that was never acknowledged is reported as lost: %+v", losses)
+		}
+		if losses := reports.PossibleLosses(lossy); len(losses) != partitions {
+			t.Errorf("%d of %d losses are reported", len(losses), partitions)
+		}
+	})
+}
+
+func TestWildcardNoteOfRelease090ReportsALoss(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=3600000")
+		id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2)}
+		c.mustProduce(id, "one")
+		c.net.isolate(2, true)
+		c.net.isolate(1, true)
+		c.openClaims(id.Topic, 1)
+		if err := c.nodes[1].dir.SetNote(noteClaims, allClaims); err != nil {
+			t.Fatal(err)
+		}
+		c.nodes[1].crash(false)
+		c.net.isolate(1, false)
+		c.net.isolate(2, false)
+		c.nodes[1].start()
+		c.inSync(id, 2)
+		if loss := (controller.UnprovenReplicas{Image: c.image()}).PossibleLosses(id.Topic)[0]; loss.From != 1 {
+			t.Errorf("%+v", loss)
+		}
+	})
+}
+
+// BenchmarkClaimSweep measures one sweep of 10,000 claims that stay open.
+func BenchmarkClaimSweep(b *testing.B) {
+	const partitions = 10_000
+	c := startCluster(b, "never", "replica.lag.time.max.ms=3600000")
+	c.nodes[2].frozen = true // it never fetches, so no record is committed
+	topic := c.create("orders", replicasOn(partitions, 1, 2))
+	c.openClaims(topic, partitions)
+	s := &c.nodes[1].manager.claims
+	b.ReportAllocs()
+	for b.Loop() {
+		s.mu.Lock()
+		s.sweep = true
+		s.mu.Unlock()
+		s.run()
+	}
+	if open := len(controller.AckClaims{Image: c.image()}.Of(1)); open != partitions {
+		b.Errorf("%d claims are open", open)
 	}
 }
 

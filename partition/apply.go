@@ -64,7 +64,7 @@ func (m *Manager) apply(next *controller.Image, c controller.Changes) {
 	m.proposals.logs.metadataChanged(c)     // reports the logs of leaderless partitions (log_reports.go)
 	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
 	if (controller.AckClaims{Image: next}).Changed(c) {
-		m.claims.scheduleSweep()
+		m.claims.metadataChanged()
 	}
 }
 
