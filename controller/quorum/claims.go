@@ -25,7 +25,7 @@ import (
 //  2. The new node listens for claimWindow before it bootstraps (await). After a claim it stops, and its Raft log stays
 //     empty.
 //  3. A later claim stops a node that is still its cluster's only member, if this process has bootstrapped that cluster
-//     or the caller is authenticated (check). Otherwise it is only logged. Existing topics do not exempt the node,
+//     or the caller may act as a node (check). Otherwise it is only logged. Existing topics do not exempt the node,
 //     because the old cluster's producers create them at once.
 //  4. A node that was stopped listens for claimRecheck at its next start, so that an automatic restart does not open a
 //     new gap.
@@ -99,9 +99,9 @@ func (c *claims) await(ctx context.Context) error {
 //   - This node's cluster has other members, so it is the caller that is out of date.
 //   - This node has restarted with a log, but Raft has not loaded the members yet.
 //
-// An unauthenticated claim cannot stop a cluster that was bootstrapped in an earlier run, because any host that reaches
-// the port could send one.
-func (c *claims) check(caller hello, authenticated bool) {
+// A cluster that was bootstrapped in an earlier run stops only for a trusted caller: one that is authenticated, or that may change the
+// metadata anyway because the nodes do not authenticate. Otherwise any host that reaches the port could stop a secured node.
+func (c *claims) check(caller hello, trusted bool) {
 	q := c.q
 	wanted := raft.ServerID(caller.Wanted)
 	waiting := c.waiting.Load()
@@ -115,11 +115,12 @@ func (c *claims) check(caller hello, authenticated bool) {
 	}
 	remedy := "Start it with --join (controller.quorum.bootstrap.servers) set to a running member, or with all voters in controller.quorum.voters"
 	if q.hasRaftState() {
-		remedy = "It has bootstrapped a separate cluster: move its data directories away. " + remedy
+		remedy = "It has bootstrapped a separate cluster: move its data directories away. " + remedy +
+			". To keep the separate cluster instead, stop the other cluster's nodes, or give this node another cluster.listener (--cluster-listen)"
 	}
 	err := fmt.Errorf("node %d is a member of an existing cluster, but its data directory is new or not mounted: node %d of cluster %q addresses it as %q. %s",
 		q.options.NodeID, caller.NodeID, caller.ClusterID, caller.Wanted, remedy)
-	if waiting || bootstrapped || authenticated {
+	if waiting || bootstrapped || trusted {
 		q.stream.fence.stop(claimedFile, err)
 	} else if _, due := q.stream.repeats.allow(claimedFile); due {
 		q.options.Logger.Error("possible split cluster, reported by an unauthenticated caller", "error", err)

@@ -169,7 +169,7 @@ func (s *stream) handshake(c net.Conn) {
 	resp.Rejection = s.fence.rejection(caller)
 	if resp.Rejection == "" {
 		resp.Rejection = resp.rejection(caller)
-		s.claims.check(caller, peer.Authenticated())
+		s.claims.check(caller, peer.Authenticated() || access&nodes.MetadataAccess != 0)
 	}
 	resp.Info = s.info(caller)
 	challenge := ""

@@ -129,24 +129,41 @@ func TestRecoveryExceedsATermJumpThatTheSurvivorMissed(t *testing.T) {
 	})
 }
 
-func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
+// The members were down while the wiped node bootstrapped, and it has restarted before they return.
+func TestMembersStopAWipedNodeThatHasRestarted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		all, addresses := stoppedQuorum(t, 3)
+		wiped := newTestNode(t, env.NewMem())
+		wiped.change = func(o *Options) {
+			o.FixedAddress = true
+			o.DirectoryID = [16]byte{9}
+		}
+		if err := ready(t, reopen(t, wiped, listenAt(t, addresses[0]))).Close(); err != nil {
+			t.Fatal(err)
+		}
+		q := ready(t, reopen(t, wiped, listenAt(t, addresses[0])))
+		second, third := reopen(t, all[1], listenAt(t, addresses[1])), reopen(t, all[2], listenAt(t, addresses[2]))
+		ready(t, second)
+		ready(t, third)
+		time.Sleep(time.Second)
+		if err := q.stream.fence.err(); err == nil || !strings.Contains(err.Error(), "--join") {
+			t.Errorf("the wiped node keeps running as a second cluster, or names no remedy: %v", err)
+		}
+	})
+}
+
+func TestCallerWithoutMetadataAccessStopsOnlyANewCluster(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		for _, established := range []bool{false, true} {
 			n := newTestNode(t, env.NewMem())
 			n.change = func(o *Options) { o.FixedAddress = true }
 			q := ready(t, n.open())
-			epoch := submit[controller.RegisterBrokerResult](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
-			submit[controller.BrokerHeartbeatResult](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
-			submit[[]controller.CreateTopicResult](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
 			if established {
 				_ = q.Close()
 				q = ready(t, n.open())
 			}
-			caller := stream{net: bubble.Net(t), self: func(string) hello { return hello{NodeID: 2, ClusterID: "other"} }}
-			if _, response, _ := caller.dialPeer(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Rejection == "" {
-				t.Fatal("the call was not rejected")
-			}
+			q.stream.claims.check(hello{NodeID: 2, ClusterID: "other", Wanted: serverID(1, [16]byte{9})}, false)
 			if err := q.stream.fence.err(); (err == nil) != established {
 				t.Errorf("established %v: %v", established, err)
 			}
