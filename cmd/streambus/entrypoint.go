@@ -41,6 +41,7 @@ func newEntrypoint(a *app) *cobra.Command {
 	f.StringVar(&layout.BitnamiVolume, "image-bitnami-volume", "", "volume of Bitnami's image")
 	f.StringVar(&layout.WurstmeisterVolume, "image-wurstmeister-volume", "", "volume of wurstmeister's image")
 	f.StringArrayVar(&layout.OtherDataDirs, "image-other-data-dir", nil, "data directory to use if it is a mount point; repeatable")
+	f.StringVar(&layout.DockerDNS, "image-docker-dns", "", "address of Docker's embedded DNS server, which knows the container's name")
 	src.translate = func(sources config.Sources) (config.Sources, []config.Warning, error) {
 		mountInfo, err := os.ReadFile("/proc/self/mountinfo")
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

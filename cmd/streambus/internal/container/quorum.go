@@ -32,9 +32,12 @@ func (t *translation) standalone() bool {
 // checkQuorum rejects a broker that relies on ZooKeeper to find other brokers, and warns about a KRaft node that lacks its voters. A
 // container sees only its own settings, so this is a heuristic; config.Load warns about every zookeeper.connect.
 func (t *translation) checkQuorum() error {
-	evidence := cmp.Or(t.evidenceOfOtherBrokers(), t.evidenceOfFirstBroker())
-	if evidence == "" || !t.standalone() {
+	if !t.standalone() {
 		return nil
+	}
+	evidence := cmp.Or(t.evidenceOfOtherBrokers(), t.evidenceOfFirstBroker())
+	if evidence == "" {
+		return t.checkScale()
 	}
 	if t.get("zookeeper.connect") == "" {
 		if t.get("process.roles") != "" {
@@ -50,6 +53,11 @@ func (t *translation) checkQuorum() error {
 	return fmt.Errorf("%s indicates several brokers, but ZooKeeper is not used, so each would be a separate cluster: "+
 		"set KAFKA_CONTROLLER_QUORUM_VOTERS (%s) on all of them to their ids and hosts with an unused port, "+
 		"such as 1@kafka1:9099,2@kafka2:9099,3@kafka3:9099.%s If this is the only broker, remove zookeeper.connect", evidence, votersKey, secret)
+}
+
+func (t *translation) hasData() bool {
+	dir, _, _ := strings.Cut(cmp.Or(t.get("log.dirs"), t.get("log.dir")), ",")
+	return formatted(dir)
 }
 
 // securesClients estimates whether the node authenticates or authorizes clients. It reads raw text, because the configuration may be invalid.
@@ -73,8 +81,7 @@ const offsetsFactor = "offsets.topic.replication.factor"
 // difference is the offsets topic: its replication factor defaults to 3 in Apache's and Confluent's images, so a single broker has to set
 // it. Bitnami's and wurstmeister's images default to 1. A broker that has data has been running alone, and keeps doing so.
 func (t *translation) evidenceOfFirstBroker() string {
-	dir, _, _ := strings.Cut(cmp.Or(t.get("log.dirs"), t.get("log.dir")), ",")
-	if t.get("zookeeper.connect") == "" || t.get(offsetsFactor) != "" || formatted(dir) {
+	if t.get("zookeeper.connect") == "" || t.get(offsetsFactor) != "" || t.hasData() {
 		return ""
 	}
 	for _, key := range []string{"transaction.state.log.replication.factor", "transaction.state.log.min.isr"} {

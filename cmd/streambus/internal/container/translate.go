@@ -34,6 +34,8 @@ type Layout struct {
 	BitnamiVolume      string   // the data is in kafka/data
 	WurstmeisterVolume string   // the data is in kafka-logs-HOSTNAME
 	OtherDataDirs      []string // used if they are mount points
+
+	DockerDNS string // host:port of Docker's embedded DNS server; empty if the container has none
 }
 
 // Plan is the result of a translation.

@@ -19,6 +19,7 @@ type scenario struct {
 	files   properties // content by path
 	volumes string     // mount points of named volumes
 	flags   properties
+	dnsName string // of the container, according to Docker
 	want    properties
 	warning string // part of a warning; if empty, only ZooKeeper may cause one
 	err     string // part of the error
@@ -38,11 +39,15 @@ func (s scenario) translate(t *testing.T, root string) (Plan, error) {
 	}
 	mounts += "4 1 8:1 /kubelet/pods/1/volumes/kubernetes.io~empty-dir/scratch " + root + "/scratch rw - ext4 /dev/sda1 rw\n"
 	environ := strings.Split(strings.ReplaceAll(s.env, "~", root), " | ")
+	dns := ""
+	if s.dnsName != "" {
+		dns = dockerDNS(t, s.dnsName)
+	}
 	return Translate(config.Sources{Environ: environ, Flags: s.flags, Hostname: "self"}, Layout{
 		BindHost: "0.0.0.0", AdvertisedHost: "localhost", Port: "9092", AdminPort: "8080",
 		ConfigDirs: []string{root + "/first", root + "/config"}, SecretsDir: root + "/secrets", InitDir: root + "/init",
 		DataDir: root + "/var/lib/kafka/data", BitnamiVolume: root + "/bitnami", WurstmeisterVolume: root + "/kafka",
-		OtherDataDirs: []string{root + "/tmp/logs"},
+		OtherDataDirs: []string{root + "/tmp/logs"}, DockerDNS: dns,
 	}, mounts)
 }
 
