@@ -99,7 +99,7 @@ func (s *Server) topicOnDemand(name string, image *controller.Image) controller.
 	}
 	bytes := s.config.String(keys.segmentBytes)
 	t.NumPartitions = int32(s.config.Int(keys.partitions))
-	t.ReplicationFactor = s.internalReplicas(keys.replication, image)
+	t.ReplicationFactor = image.ConfiguredReplicas(s.config, keys.replication)
 	t.Configs = map[string]*string{"segment.bytes": &bytes}
 	for name, value := range keys.fixed {
 		t.Configs[name] = &value
@@ -134,20 +134,4 @@ var internalTopicKeys = map[string]struct {
 		"share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.replication.factor",
 		"share.coordinator.state.topic.segment.bytes", "share.coordinator.state.topic.min.isr",
 	},
-}
-
-// internalReplicas returns the replication factor of an internal topic. If the property key is set, its value applies.
-// Otherwise Kafka's default of 3 is capped at the number of active brokers.
-func (s *Server) internalReplicas(key string, image *controller.Image) int16 {
-	factor := s.config.Int(key)
-	if s.config.Origin(key) != 0 {
-		return int16(factor)
-	}
-	brokers := 0
-	for b := range image.Brokers() {
-		if b.Active() {
-			brokers++
-		}
-	}
-	return int16(max(1, min(factor, brokers)))
 }

@@ -201,7 +201,8 @@ func TestOneToThreeNodesRunbook(t *testing.T) {
 		b.voters = ""
 	}
 	r.serve(1, "streambus serve --cluster-listen 127.0.0.1:0 --set transaction.state.log.num.partitions=3")
-	r.run("", "streambus topic create orders --partitions 6 -b a.example.com:9092")
+	r.run("", "streambus topic create orders --partitions 6 --replication-factor 1 -b a.example.com:9092")
+	r.run("", "streambus topic create payments -b a.example.com:9092") // grows by itself
 	r.run("one\n", "streambus produce orders -b a.example.com:9092")
 	_, _ = r.try("", "streambus txn describe none -b a.example.com:9092") // creates __transaction_state
 	r.awaitOutput("config describe topic __transaction_state", `min.insync.replicas +1`)
@@ -222,6 +223,7 @@ func TestOneToThreeNodesRunbook(t *testing.T) {
 	}
 	r.run("", steps[2]...)
 	r.healthy("__transaction_state")
+	r.awaitOutput("topic describe payments", `replication 3`)
 	r.run("", steps[3]...)
 	var led [clusterNodes]int
 	for _, topic := range []string{"orders", "__transaction_state"} {

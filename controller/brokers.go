@@ -103,7 +103,10 @@ func (d *decision) unfence(b *Broker) error {
 	e := d.election()
 	e.unfenced = b.ID
 	d.electForBroker(b.ID, e)
-	return d.addInternalReplicas()
+	if err := d.addInternalReplicas(); err != nil {
+		return err
+	}
+	return d.growTopics()
 }
 
 // fenceBroker fences a broker that refuses connections, without waiting for its session to expire. It updates the

@@ -324,7 +324,7 @@ func (c Changes) ConfigsOf(kind ConfigKind) bool {
 // Defaults are the cluster's defaults and limits, from the static configuration.
 type Defaults struct {
 	NumPartitions     int32         // num.partitions
-	ReplicationFactor int16         // default.replication.factor
+	ReplicationFactor int16         // default.replication.factor; 0 if it is not set (default_replicas.go)
 	MinInSyncReplicas int           // min.insync.replicas
 	UncleanElection   bool          // unclean.leader.election.enable
 	SessionTimeout    time.Duration // broker.session.timeout.ms

@@ -62,7 +62,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	} else {
 		reply.Value, reply.Err = d.decide(in.Command)
 	}
-	if in.Command != nil && reply.Err == nil {
+	if reply.Err == nil {
 		reply.Err = d.raiseInternalMinISR()
 	}
 	if d.unsupported != nil {

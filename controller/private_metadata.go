@@ -28,6 +28,7 @@ const (
 	replicaMarksConfig    ConfigKind = 115
 	ackClaimsConfig       ConfigKind = 116
 	writerTokenConfig     ConfigKind = 117
+	growingConfig         ConfigKind = 118
 	restoreConfig         ConfigKind = 119
 	timelineConfig        ConfigKind = 120
 	slowReplicasConfig    ConfigKind = 123
@@ -105,6 +106,12 @@ var privateKinds = []privateKind{
 		},
 		onRestore:       restoreWriterTokens,
 		onTopicDeletion: keepOnDeletion,
+	},
+	{
+		kind:            growingConfig,
+		fields:          []anyField{growingField},
+		onRestore:       keepOnRestore,
+		onTopicDeletion: dropTopicResource,
 	},
 	{
 		kind:            restoreConfig,
@@ -194,6 +201,9 @@ var (
 	historyLatestField = textField(writerTokenConfig, "latest")                   // ID of the last recorded token
 	historySinceField  = newField(writerTokenConfig, "since", uintCodec(10), 0)   // all tokens from this sequence number on are recorded
 	historyBranchField = newField(writerTokenConfig, "branch.", uintCodec(10), 0) // the last sequence number of a finished branch
+
+	// The resource is a topic ID. An invalid mark is removed, and its topic keeps its replicas.
+	growingField = newField(growingConfig, "growing", boolCodec, false)
 
 	restoreIDField = textField(restoreConfig, "id")
 

@@ -131,6 +131,7 @@ func TestPrivateFieldsKeepTheirStoredText(t *testing.T) {
 	pin(t, historyLatestField, "ab", "117 latest=ab")
 	pin(t, historySinceField, 26, "117 since=26")
 	pin(t, historyBranchField.withKey("ab"), 26, "117 branch.ab=26")
+	pin(t, growingField, true, "118 growing=true")
 	pin(t, restoreIDField, "00ff", "119 id=00ff")
 	pin(t, timelineIDField, pendingTimeline, "120 id=pending")
 	pin(t, ancestorsField, []string{"00ff", InitialTimeline}, "120 ancestors=00ff initial")
@@ -184,8 +185,9 @@ func everyPrivateKind() privateRecords {
 		"114/0/id": "AgAAAAAAAAAAAAAAAAAAAA", "114//next": "1",
 		"115/1/T-0": "stale", "115/1/other-0": "unclean",
 		"117//sequence": "7", "117//id": "b", "117//replaces": "a", "117//issued": "100", "117//recovered": "false",
-		"119//id": "00ff",
-		"120//id": "ab", "120//store": "bound", "120/T/generation": "0", "120/T/iceberg": "table",
+		"118/T/growing": "true",
+		"119//id":       "00ff",
+		"120//id":       "ab", "120//store": "bound", "120/T/generation": "0", "120/T/iceberg": "table",
 		"123/1/T-0": "slow 9",
 		"125/a/key": "00ff", "125/a/expires": "100",
 	}
@@ -236,7 +238,7 @@ func TestTopicDeletionDropsItsPrivateMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkChanges(t, m.Image(), privateRecords{"114/1/id": testTopicText, "114//next": "2"},
-		"111/2/T-0", "115/1/T-0", "123/1/T-0", "120/T/generation", "120/T/iceberg")
+		"111/2/T-0", "115/1/T-0", "118/T/growing", "123/1/T-0", "120/T/generation", "120/T/iceberg")
 }
 
 func TestInvalidPrivateValuesAreReadSafely(t *testing.T) {

@@ -37,6 +37,7 @@ func (AlterReassignments) command() {}
 func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResult, error) {
 	results := make([]ReassignmentResult, len(c.Partitions))
 	seen := map[kafkaproto.TopicPartition]bool{}
+	var resized []string // IDs of growing topics whose replication factor the operator has now chosen
 	for i, r := range c.Partitions {
 		t, ok := d.img.Topic(r.Topic)
 		switch {
@@ -57,10 +58,17 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 			results[i].Err = d.cancelReassignment(t, t.Partitions[r.Partition])
 		} else {
 			results[i].Err = d.reassign(t, t.Partitions[r.Partition], r.Replicas, c.KeepFactor)
+			if results[i].Err == nil && len(r.Replicas) != len(t.Partitions[r.Partition].Targets()) && growingField.get(d.img, t.ID.String()) {
+				resized = append(resized, t.ID.String())
+			}
 		}
 	}
 	if max(len(d.events), len(d.steps.awaited)) > maxEventsPerRequest {
 		return nil, errTooManyChanges
+	}
+	slices.Sort(resized)
+	for _, topic := range slices.Compact(resized) {
+		d.emit(growingField.remove(topic))
 	}
 	return results, nil
 }

@@ -158,5 +158,5 @@ func (d *decision) sessionTimer() error {
 	// Retry the elections that were waiting for a timeout or for a heartbeat. A routine heartbeat must not produce
 	// events itself.
 	d.emit(d.election().electLeaderless()...)
-	return nil
+	return d.growTopics()
 }

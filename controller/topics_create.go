@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -131,6 +132,7 @@ func (b *newTopics) emitTopic(t CreateTopic, id kafkaproto.TopicID, replicas [][
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		b.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, t.Name}, Key: key, Value: t.Configs[key]})
 	}
+	b.markGrowing(t, id, len(replicas[0]), configs)
 	return CreateTopicResult{
 		Name: t.Name, ID: id, NumPartitions: int32(len(replicas)), ReplicationFactor: int16(len(replicas[0])), Configs: configs,
 	}
@@ -177,7 +179,7 @@ func (b *newTopics) assign(t CreateTopic) ([][]int32, error) {
 		partitions = max(1, b.defaults.NumPartitions)
 	}
 	if factor == -1 {
-		factor = max(1, b.defaults.ReplicationFactor)
+		factor = cmp.Or(b.defaults.ReplicationFactor, b.ring.defaultReplicas())
 	}
 	return b.ring.place(int(partitions), int(factor))
 }

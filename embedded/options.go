@@ -28,7 +28,7 @@ type Options struct {
 	// Config holds broker properties for all nodes, as in server.properties. An unknown property is an error, and so are those that the
 	// cluster sets itself: node IDs, roles, directories and addresses. The client listener is named CLIENT.
 	Config map[string]string
-	// Topics maps the names of topics to create to their partition counts. They get up to three replicas.
+	// Topics maps the names of topics to create to their partition counts. They get up to three replicas, or default.replication.factor.
 	Topics map[string]int
 	// Admin enables each node's HTTP listener: the console, the admin API and metrics.
 	Admin bool

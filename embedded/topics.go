@@ -12,10 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-const (
-	maxReplicas     = 3
-	metadataTimeout = time.Minute
-)
+const metadataTimeout = time.Minute
 
 // Leader returns the node that leads a partition, according to the newest metadata on any running node. It returns nil if the partition
 // does not exist or has no running leader, as during a failover.
@@ -56,9 +53,7 @@ func (c *Cluster) createTopics(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(c.options.Topics)) {
 		partitions := c.options.Topics[name]
 		if t, ok := quorum.Image().Topic(name); !ok {
-			create.Topics = append(create.Topics, controller.CreateTopic{
-				Name: name, NumPartitions: int32(partitions), ReplicationFactor: int16(min(len(c.nodes), maxReplicas)),
-			})
+			create.Topics = append(create.Topics, controller.CreateTopic{Name: name, NumPartitions: int32(partitions), ReplicationFactor: -1})
 		} else if len(t.Partitions) < partitions {
 			return fmt.Errorf("topic %q exists with %d partitions, fewer than the %d in Options.Topics", name, len(t.Partitions), partitions)
 		}

@@ -16,6 +16,9 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	if c.All || len(c.Brokers) > 0 {
 		n.settings.budget.deriveDefaults(n.o.Config, len(slices.Collect(next.Brokers())))
 	}
+	if len(c.Brokers) > 0 || c.ConfigsOf(controller.BrokerConfig) { // some clients create their topics with the value in DescribeConfigs
+		n.o.Config.SetDerivedDefault("default.replication.factor", int(next.DefaultReplicas()))
+	}
 	if !c.ConfigsOf(controller.BrokerConfig) {
 		return
 	}

@@ -69,7 +69,7 @@ func (p productionChecker) checkTopicDefaults(result *production.Node) {
 			result.Fail(production.Replication, "%s=%d exceeds the number of brokers, %d", key, value, brokers)
 		}
 	}
-	if p.settings.controller { // the active controller applies it
+	if p.settings.controller && p.settings.defaults.ReplicationFactor != 0 { // the active controller applies it
 		requireReplicas("default.replication.factor")
 	}
 	if p.image().Config(controller.BrokerConfig, "")["min.insync.replicas"] == "" { // the monitor checks a cluster-wide value

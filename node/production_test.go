@@ -31,7 +31,8 @@ func (o onCall) expectNotReady(texts ...string) string {
 func TestProductionChecksCoverEveryNode(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		c, o := startHealthCluster(t, "offsets.topic.replication.factor=2", "transaction.state.log.replication.factor=4", "unsafe.allow.empty.metadata=true")
+		c, o := startHealthCluster(t, "default.replication.factor=1", "offsets.topic.replication.factor=2",
+			"transaction.state.log.replication.factor=4", "unsafe.allow.empty.metadata=true")
 		o.expectNotReady("node 2: transaction.state.log.replication.factor=4 exceeds the number of brokers, 3")
 		o.expectNotReady("node 2: unsafe.allow.empty.metadata=true", "node 3: authorizer.class.name is not set", "has backup.enable=true")
 		table := o.expectNotReady("node 3: default.replication.factor=1", "node 3: offsets.topic.replication.factor=2", "node 2: broker.rack is not set",

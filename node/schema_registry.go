@@ -36,14 +36,8 @@ func (n *Node) startRegistry() topicconfig.Validator {
 		Dial: func(id int32) (net.Conn, error) {
 			return resetOnClose(n.quorum.CallBroker(id, extension.SchemaRegistry.Name, clusterDialTimeout))
 		},
-		SyncMetadata: n.syncMetadata,
-		ReplicationFactor: func() int16 {
-			const key = "offsets.topic.replication.factor"
-			if c.Origin(key) != config.OriginDefault {
-				return int16(c.Int(key))
-			}
-			return int16(max(1, min(c.Int(key), len(n.activeBrokers()))))
-		},
+		SyncMetadata:      n.syncMetadata,
+		ReplicationFactor: func() int16 { return n.quorum.Image().ConfiguredReplicas(c, "offsets.topic.replication.factor") },
 		Limits: registry.Limits{
 			TotalBytes:  int64(c.Int("schema.registry.max.total.bytes")),
 			SchemaBytes: c.Int("schema.registry.max.schema.bytes"),

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
@@ -55,7 +56,6 @@ func readSettings(c *config.Config) (settings, error) {
 		allowEmptyMetadata: c.Bool("unsafe.allow.empty.metadata"),
 		defaults: controller.Defaults{
 			NumPartitions:        int32(c.Int("num.partitions")),
-			ReplicationFactor:    int16(c.Int("default.replication.factor")),
 			MinInSyncReplicas:    c.Int("min.insync.replicas"),
 			UncleanElection:      c.Bool("unclean.leader.election.enable"),
 			TrustCrashedReplicas: c.Bool(controller.TrustCrashedReplicas),
@@ -69,6 +69,9 @@ func readSettings(c *config.Config) (settings, error) {
 
 			TokenCheckInterval: c.Duration("delegation.token.expiry.check.interval.ms"),
 		},
+	}
+	if c.Origin("default.replication.factor") != config.OriginDefault {
+		s.defaults.ReplicationFactor = max(1, int16(c.Int("default.replication.factor")))
 	}
 	if c.Bool("auto.leader.rebalance.enable") {
 		s.defaults.RebalanceInterval = c.Duration("leader.imbalance.check.interval.seconds")
@@ -97,6 +100,11 @@ func readSettings(c *config.Config) (settings, error) {
 	}
 	s.cluster, err = c.ClusterListener()
 	return s, err
+}
+
+// probedListener returns the name of the brokers' inter-broker listener. A dedicated controller has no such listener of its own.
+func probedListener(c *config.Config, own string) string {
+	return cmp.Or(own, c.String("inter.broker.listener.name"), c.String("security.inter.broker.protocol"))
 }
 
 // heartbeatInterval returns broker.heartbeat.interval.ms, or a third of the session timeout if that is shorter.
@@ -265,7 +273,7 @@ func internalReplicas(c *config.Config) map[string]int16 {
 		kafkaproto.ShareGroupsTopic: "share.coordinator.state.topic.replication.factor", topicconfig.Topic: "offsets.topic.replication.factor",
 	} {
 		if c.Origin(key) == config.OriginDefault {
-			targets[topic] = int16(c.Int(key))
+			targets[topic] = controller.MaxDefaultReplicas
 		}
 	}
 	return targets

@@ -2,11 +2,11 @@ package config
 
 import "slices"
 
-// derivedKeys are the properties whose default a node derives from its resources. Until it does, the table's default applies.
-var derivedKeys = []string{"num.replica.fetchers", "max.incremental.fetch.session.cache.slots"}
+// derivedKeys are the properties whose default a node derives from its resources or its cluster. Until it does, the table's default applies.
+var derivedKeys = []string{"default.replication.factor", "num.replica.fetchers", "max.incremental.fetch.session.cache.slots"}
 
-// SetDerivedDefault replaces the default of num.replica.fetchers or max.incremental.fetch.session.cache.slots. The methods that read or
-// describe the property use it unless the property is set. Any goroutine may call it. It panics for another name.
+// SetDerivedDefault replaces the default of one of derivedKeys. The methods that read or describe the property use it unless the property
+// is set. Any goroutine may call it. It panics for another name.
 func (c *Config) SetDerivedDefault(name string, n int) {
 	if !slices.Contains(derivedKeys, name) {
 		panic("config: the default of " + name + " is not derived")

@@ -29,7 +29,7 @@ var serverKeys = []Key{
 	{Name: "create.topic.policy.class.name", Type: Class, NoDefault: true, Meaning: Accepted,
 		Doc: "Java class that validates new topics."},
 	{Name: "default.replication.factor", Type: Int, Default: "1", Meaning: Served,
-		Doc: "Default replication factor of new topics."},
+		Doc: "Default replication factor of new topics. Unset: 3, or the number of brokers if lower; such a topic gets more replicas as brokers join."},
 	{Name: "delete.records.purgatory.purge.interval.requests", Type: Int, Default: "1", Meaning: Accepted,
 		Doc: "Purge interval of the DeleteRecords purgatory, in requests."},
 	{Name: "delete.topic.enable", Type: Boolean, Default: "true", Meaning: Served,

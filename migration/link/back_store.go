@@ -81,7 +81,9 @@ func (s *source) createMarksTopic(ctx context.Context) error {
 	if image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel {
 		configs["flush.policy"] = "always" // the source must never have a batch whose mark is lost
 	}
-	want := controller.MirrorTopic{Name: marksTopic, Origin: controller.Origin{Lost: true}, Epochs: []int32{0}, Replicas: int16(replicas), Configs: configChanges(nil, configs)}
+	want := controller.MirrorTopic{
+		Name: marksTopic, Origin: controller.Origin{Lost: true}, Epochs: []int32{0}, Replicas: s.cappedReplicas(marksReplicas, replicas), Configs: configChanges(nil, configs),
+	}
 	s.Env.Rand.Read(want.ID[1:])
 	err := s.mirrorTopics(ctx, []controller.MirrorTopic{want})
 	if marksTopicOf(s.Quorum.Image()) != nil { // another broker may have created it

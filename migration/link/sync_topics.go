@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -123,10 +124,19 @@ func (s *source) takesOverCoordinators(t *kmsg.MetadataResponseTopic) bool {
 	return s.Forwarding && len(t.Partitions) > 0 && kafkaproto.InternalTopic(textOf(t.Topic))
 }
 
+// cappedReplicas returns the replication factor for a topic that should have want replicas. If the cluster is still too small, it leaves
+// the choice to the controller, which then adds replicas as brokers join.
+func (s *source) cappedReplicas(want, brokers int) int16 {
+	if brokers < min(want, controller.MaxDefaultReplicas) && s.Config.Origin("default.replication.factor") == config.OriginDefault {
+		return -1
+	}
+	return int16(max(1, min(want, brokers)))
+}
+
 func (s *source) mirrorOf(t *kmsg.MetadataResponseTopic, brokers int) controller.MirrorTopic {
 	m := controller.MirrorTopic{
 		Name: s.Rename + textOf(t.Topic), ID: t.TopicID, Origin: controller.Origin{Link: s.opened.Name, SourceID: t.TopicID},
-		Replicas: cmp.Or(s.Replicas, int16(max(1, min(len(t.Partitions[0].Replicas), brokers)))), Epochs: make([]int32, len(t.Partitions)),
+		Replicas: cmp.Or(s.Replicas, s.cappedReplicas(len(t.Partitions[0].Replicas), brokers)), Epochs: make([]int32, len(t.Partitions)),
 	}
 	if s.Rename != "" { // clients map an ID to one name, so a renamed mirror needs its own ID
 		digest := sha256.Sum256(append([]byte(s.Rename), t.TopicID[:]...))

@@ -53,7 +53,7 @@ var checks = []Check{
 		Requirement: "There are at least 3 brokers. Every topic has at least 3 replicas, and so will new and internal topics. " +
 			"No replication factor setting exceeds the number of brokers.",
 		Why: "With one replica, a lost disk loses records. With two, a restart either stops writes or leaves a single copy.",
-		Fix: "Run 3 brokers, set `default.replication.factor=3` on all nodes, and remove other values for internal topics. " +
+		Fix: "Run 3 brokers, and remove the `*.replication.factor` properties from all nodes. " +
 			"For existing topics, run `streambus topic alter TOPIC --replication-factor 3`.",
 	},
 	{

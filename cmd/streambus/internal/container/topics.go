@@ -58,7 +58,7 @@ func parseTopic(entry string) (controller.CreateTopic, error) {
 	given := strings.Split(entry, ":")
 	copy(fields[:], given)
 	partitions, partitionsErr := strconv.ParseInt(cmp.Or(fields[1], "1"), 10, 32)
-	replicas, replicasErr := strconv.ParseInt(cmp.Or(fields[2], "1"), 10, 16)
+	replicas, replicasErr := strconv.ParseInt(cmp.Or(fields[2], "-1"), 10, 16)
 	valid := func(n int64) bool { return n > 0 || n == -1 } // -1 selects the broker's default
 	if len(given) > len(fields) || partitionsErr != nil || replicasErr != nil || !valid(partitions) || !valid(replicas) {
 		return controller.CreateTopic{}, errors.New("expected NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]")

@@ -11,7 +11,7 @@ func TestTopicsWithACustomSeparator(t *testing.T) {
 	plan, err := scenario{env: "KAFKA_CREATE_TOPICS=a\nb:3:1:compact,delete\n | KAFKA_CREATE_TOPICS_SEPARATOR=$'\n'"}.translate(t, t.TempDir())
 	must(t, err)
 	want := []controller.CreateTopic{
-		{Name: "a", NumPartitions: 1, ReplicationFactor: 1},
+		{Name: "a", NumPartitions: 1, ReplicationFactor: -1},
 		{Name: "b", NumPartitions: 3, ReplicationFactor: 1, Configs: map[string]*string{policyKey: new("compact,delete")}},
 	}
 	if !reflect.DeepEqual(plan.Topics.list, want) {

@@ -12,7 +12,6 @@ admin.listener=0.0.0.0:8080
 admin.hosts={{ concat (include "streambus.serviceHosts" . | fromYamlArray) .Values.admin.hosts | join "," }}
 cluster.secret.file=/etc/streambus/cluster/secret
 {{- if gt (int .Values.replicas) 1 }}
-default.replication.factor=3
 min.insync.replicas=2
 {{- end }}
 {{- if $tls }}
