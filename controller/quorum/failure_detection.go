@@ -21,7 +21,7 @@ import (
 // one too. The rule is therefore: a process counts as dead if its connection breaks and a new one is refused (isDead).
 //
 //   - The active controller applies the rule to each broker's heartbeat connection, and fences a dead broker
-//     (fenceIfDead).
+//     (fenceIfDead). A broker that still responds on its inter-broker listener is not dead (broker_probe.go).
 //   - Every node applies it to its connection to the active controller, and the voters replace a dead one
 //     (replaceLeaderIfDead).
 //
@@ -164,24 +164,46 @@ func (d *failureDetector) isDead(s suspect) bool {
 	return false
 }
 
+// awaitDeath reports whether this node must fence a broker. While only the broker's cluster listener is unreachable, it keeps probing,
+// because no further connection would break if the broker crashed. That ends when the broker reconnects or its session expires.
+//
+// It skips a broker that has not sent its address, since that broker cannot be probed, and one that is unregistered or
+// already fenced. It also skips a broker whose epoch has changed: the broken connection then belonged to an earlier
+// process. A broker that has another connection for its heartbeats is running, and still trusts its lease.
+func (d *failureDetector) awaitDeath(s suspect) bool {
+	q := d.q
+	for first := true; ; first = false {
+		b, ok := q.fsm.image.Load().Broker(s.id)
+		if q.options.NoFastFencing || s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() {
+			return false
+		}
+		if !d.isDead(s) || !d.awaitBreak(s) || d.hasHeartbeatConn(s) {
+			return false
+		}
+		if !q.servesFollowers(b) {
+			return true
+		}
+		if first {
+			q.options.Logger.Warn("broker refuses connections on its cluster listener but serves its followers, waiting for its session",
+				"node", s.id, "address", s.address)
+		}
+		if !q.stream.pause(recheckInterval) {
+			return false
+		}
+	}
+}
+
 var errReconnected = errors.New("the broker has reconnected")
 
 // fenceIfDead fences a broker if it is dead and this node is the active controller.
 //
-// It skips a broker that has not sent its address, since that broker cannot be probed, and one that is unregistered or
-// already fenced. It also skips a broker whose epoch has changed: the broken connection then belonged to an earlier
-// process. A broker that has another connection for its heartbeats is running, and still trusts its lease. The command
-// carries the epoch too, because the broker may restart and register during the probe. If the command fails, the
+// The command carries the broker's epoch, because the broker may restart and register during the probe. If the command fails, the
 // session timeout fences the broker later.
 func (d *failureDetector) fenceIfDead(s suspect) {
+	if !d.awaitDeath(s) {
+		return
+	}
 	q := d.q
-	b, ok := q.fsm.image.Load().Broker(s.id)
-	if q.options.NoFastFencing || s.address == "" || !ok || b.Fenced || b.Epoch != s.epoch || !q.leader.isActiveController() {
-		return
-	}
-	if !d.isDead(s) || !d.awaitBreak(s) || d.hasHeartbeatConn(s) {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), maxForwardTimeout)
 	defer cancel()
 	fence := newCall(controller.FenceBroker{ID: s.id, Epoch: s.epoch})

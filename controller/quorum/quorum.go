@@ -73,6 +73,8 @@ type Options struct {
 	Timeouts       Timeouts
 	// NoFastFencing makes this node wait for the timeouts even if a broker or the controller refuses connections.
 	NoFastFencing bool
+	// InterBrokerListener is the name of the listener on which followers reach their leaders (broker_probe.go).
+	InterBrokerListener string
 	// ServeClient receives the connections that other nodes open with CallBroker, and must close them. It must not
 	// block. It is nil if the node has no broker.
 	ServeClient func(c net.Conn, client string)

@@ -3,7 +3,7 @@ package config
 // quorumKeys are about the node itself and the metadata quorum.
 var quorumKeys = []Key{
 	{Name: "broker.fast.fencing.enable", Type: Boolean, Default: "true", Meaning: Own,
-		Doc: "Whether a broker that refuses connections counts as stopped, and is fenced at once. Set it to false on all nodes if a proxy or service mesh is between them."},
+		Doc: "Whether a broker that refuses connections counts as stopped, and is fenced at once. Set it to false on all nodes if a proxy or service mesh carries all traffic between them."},
 	{Name: "broker.heartbeat.interval.ms", Type: Int, Default: "500", Meaning: Served,
 		Doc: "Interval between broker heartbeats to the controller."},
 	{Name: "broker.id", Type: Int, Default: "-1", Meaning: Served,
