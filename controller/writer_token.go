@@ -108,12 +108,14 @@ func (c SwapWriterToken) decide(d *decision, name string) {
 	}
 }
 
-// ContentDigest hashes the events of an image, apart from the writer token, which advances even in an idle cluster.
+// ContentDigest hashes the events of an image, apart from those that change all the time and that a restore does not need to be current:
+// the writer token, and the claims. A full restore drops claims. After a metadata restore, each partition compares the logs of all its
+// replicas, whichever has a claim.
 func ContentDigest(events []Event) (string, error) {
 	h := sha256.New()
 	out := snapshotWriter{w: bufio.NewWriter(h), secrets: true}
 	for _, e := range events {
-		if changed, ok := e.(*ConfigChanged); !ok || changed.Resource.Kind != writerTokenConfig {
+		if changed, ok := e.(*ConfigChanged); !ok || (changed.Resource.Kind != writerTokenConfig && changed.Resource.Kind != ackClaimsConfig) {
 			out.add(e)
 			out.flush(false)
 		}
