@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/streambus/streambus/internal/system/env"
 )
 
@@ -23,6 +26,8 @@ import (
 //
 // A file is written in .tmp, synced, and linked or renamed while .lock is held. Its version is its modification time and size; a replacement
 // always gets a later time. dir_nfs.go explains how the store avoids stale caches.
+//
+// Its methods block for as long as the file system does. dirBackend calls them on other goroutines.
 type dirStore struct {
 	root          string
 	clock         env.Clock
@@ -36,27 +41,37 @@ func openDir(u *url.URL, o Options) (*Store, error) {
 		return nil, fmt.Errorf("file://%s%s: a file URL needs an absolute path, as in file:///mnt/archive", u.Host, u.Path)
 	}
 	root := filepath.Clean(u.Path)
-	return newStore("file://"+root, "", &dirStore{root: root, clock: o.Env.Clock, groupReadable: o.GroupReadable}, o), nil
+	dir := &dirStore{root: root, clock: o.Env.Clock, groupReadable: o.GroupReadable}
+	return newStore("file://"+root, "", &dirBackend{dir, semaphore.NewWeighted(maxDirCalls)}, o), nil
 }
 
 func dirVersion(info fs.FileInfo) Version {
 	return Version(strconv.FormatInt(info.ModTime().UnixNano(), 36) + "-" + strconv.FormatInt(info.Size(), 36))
 }
 
+// dirError converts an error other than that of a missing object, so a path that does not exist means that the root has gone.
 func dirError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return responseError(http.StatusNotFound, "", err.Error())
+		return &Error{Text: short(err.Error() + ": check that the directory exists and is mounted"), kind: ErrNoStore}
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, syscall.ESTALE):
 		return transportError(err)
 	}
 	return permanent(err)
 }
 
+// checkRoot is called after a name was not found, which proves nothing without the root.
+func (d *dirStore) checkRoot() error {
+	if _, err := os.Stat(d.root + "/"); err != nil {
+		return dirError(err)
+	}
+	return nil
+}
+
 func (d *dirStore) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
 
-func (d *dirStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
-	temp, err := d.write(ctx, content)
+func (d *dirStore) put(ctx context.Context, name string, content io.Reader, replaces Version) (Version, error) {
+	temp, err := d.write(content)
 	if err != nil {
 		return "", dirError(err)
 	}
@@ -72,7 +87,7 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 	case replaces == Any:
 	case errors.Is(err, fs.ErrNotExist):
 		if replaces != Absent {
-			return "", responseError(http.StatusPreconditionFailed, "", "")
+			return "", cmp.Or[error](d.checkRoot(), responseError(http.StatusPreconditionFailed, "", ""))
 		}
 	case err != nil:
 		return "", dirError(err)
@@ -88,6 +103,7 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 		return "", permanent(err)
 	}
 	info, err := os.Stat(temp)
+	err = cmp.Or(err, ctx.Err()) // an abandoned call changes nothing from here on
 	if err == nil && replaces == Absent {
 		err = d.create(temp, name)
 	} else if err == nil {
@@ -127,7 +143,7 @@ func (d *dirStore) mkdirAll(dir string) (existing string, err error) {
 }
 
 // write returns the path of a synced file with the content.
-func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
+func (d *dirStore) write(content io.Reader) (string, error) {
 	tmp := filepath.Join(d.root, ".tmp")
 	if _, err := d.mkdirAll(tmp); err != nil {
 		return "", err
@@ -138,7 +154,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 		return "", err
 	}
 	d.assignToOwner(f.Chown)
-	err = copyToFile(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
+	err = copyToFile(f, content)
 	if err == nil && d.groupReadable {
 		err = f.Chmod(0o640)
 	}
@@ -207,19 +223,6 @@ func removeOld(dir string, before time.Time) {
 	}
 }
 
-// contextReader ends when the context does.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (w *contextReader) Read(p []byte) (int, error) {
-	if w.ctx.Err() != nil {
-		return 0, context.Cause(w.ctx)
-	}
-	return w.r.Read(p)
-}
-
 // makeLater sets a modification time after old, even on file systems with a resolution of two seconds.
 func makeLater(path string, old time.Time) error {
 	for _, step := range []time.Duration{0, time.Microsecond, time.Second, 2 * time.Second, 4 * time.Second} {
@@ -282,9 +285,18 @@ func (d *dirStore) lock(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-func (d *dirStore) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
+// get opens an object for a read of a range. The caller closes the file.
+func (d *dirStore) get(name string, from, length int64, is Version) (Object, *os.File, error) {
 	f, info, err := d.open(name)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		if err := d.checkRoot(); err != nil {
+			return Object{}, nil, err
+		}
+		f, info, err = d.open(name) // the root may have returned in between
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return Object{}, nil, responseError(http.StatusNotFound, "", err.Error())
+	} else if err != nil {
 		return Object{}, nil, dirError(err)
 	}
 	switch {
@@ -299,18 +311,11 @@ func (d *dirStore) get(ctx context.Context, name string, from, length int64, is 
 		f.Close()
 		return Object{}, nil, err
 	}
-	body := struct {
-		io.Reader
-		io.Closer
-	}{&contextReader{ctx, io.NewSectionReader(f, from, info.Size()-from)}, f}
-	return Object{Size: info.Size(), Version: dirVersion(info)}, body, nil
+	return Object{Size: info.Size(), Version: dirVersion(info)}, f, nil
 }
 
 // delete also removes directories that become empty.
 func (d *dirStore) delete(ctx context.Context, name string) error {
-	if _, err := os.Stat(d.root); err != nil {
-		return permanent(err)
-	}
 	unlock, err := d.lock(ctx)
 	if err != nil {
 		return dirError(err)
@@ -319,9 +324,9 @@ func (d *dirStore) delete(ctx context.Context, name string) error {
 	path := d.path(name)
 	info, err := d.stat(name)
 	if isMissing(err) || err == nil && info.IsDir() {
-		return nil
+		return d.checkRoot()
 	}
-	if err != nil {
+	if err = cmp.Or(err, ctx.Err()); err != nil { // an abandoned call changes nothing from here on
 		return dirError(err)
 	}
 	if err := os.Remove(path); err != nil {

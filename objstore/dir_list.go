@@ -51,8 +51,8 @@ func (d *dirStore) list(ctx context.Context, at cursor) (page, error) {
 		}
 	}
 	// The walk skips what is removed meanwhile. If the root has gone, the page is incomplete.
-	if _, err := os.Stat(d.root + "/"); err != nil {
-		return page{}, dirError(err)
+	if err := d.checkRoot(); err != nil {
+		return page{}, err
 	}
 	if len(unread) > 0 {
 		at.unread = unread

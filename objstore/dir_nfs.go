@@ -3,6 +3,7 @@ package objstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -101,13 +102,18 @@ var (
 var unsafeOptions = map[string]map[string]string{"nfs": unsafeNFSOptions, "nfs4": unsafeNFSOptions, "cifs": unsafeSMBOptions, "smb3": unsafeSMBOptions}
 
 // mountOptions refuses an unsafe NFS or SMB mount. The other steps of the probe cannot notice one, because they use a single client.
-func (p *probe) mountOptions(context.Context) error {
-	d, ok := p.s.b.(*dirStore)
+func (p *probe) mountOptions(ctx context.Context) error {
+	b, ok := p.s.b.(*dirBackend)
 	if !ok {
 		return nil
 	}
-	d.revalidate("") // mounts an automount point
-	root, err := filepath.EvalSymlinks(d.root)
+	root, err := b.call(ctx, func() (string, error) {
+		b.dir.revalidate("") // mounts an automount point
+		return filepath.EvalSymlinks(b.dir.root)
+	})
+	if ctx.Err() != nil {
+		return fmt.Errorf("%s does not respond: %w", p.s, context.Cause(ctx))
+	}
 	if err != nil {
 		return nil // the next step reports it
 	}

@@ -80,9 +80,9 @@ func TestObjectOfTheSuperuserBelongsToTheOwnerOfTheStore(t *testing.T) {
 // A stale cache is imitated by calling create for a name that exists.
 func TestCreationNeverReplacesAFile(t *testing.T) {
 	s := open(t, "file://"+t.TempDir())
-	d := s.b.(*dirStore)
+	d := s.b.(*dirBackend).dir
 	put(t, s, "a", "theirs", Absent)
-	temp, err := d.write(t.Context(), strings.NewReader("mine"))
+	temp, err := d.write(strings.NewReader("mine"))
 	if err != nil {
 		t.Fatal(err)
 	}

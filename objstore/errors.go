@@ -11,8 +11,10 @@ import (
 
 // Sentinel errors, for errors.Is.
 var (
-	// ErrNotFound: there is no such object, or no such bucket; the text says which if the store does.
+	// ErrNotFound: there is no such object.
 	ErrNotFound = errors.New("not found")
+	// ErrNoStore: the bucket, container or directory does not exist. It may return with all its objects, so none of them counts as missing.
+	ErrNoStore = errors.New("the store does not exist")
 	// ErrConflict: a Put's condition does not hold, as the object has another version; or the object was replaced while Get read it.
 	ErrConflict = errors.New("object version conflict")
 	// ErrRange: a Get starts at or past the end of the object.
@@ -75,6 +77,8 @@ const maxErrorText = 1000
 func responseError(status int, code, text string) *Error {
 	e := &Error{Status: status, Code: code, Text: short(text)}
 	switch {
+	case status == http.StatusNotFound && (code == "NoSuchBucket" || code == "ContainerNotFound"):
+		e.kind = ErrNoStore
 	case status == http.StatusNotFound:
 		e.kind = ErrNotFound
 	case code == "orgPolicyConstraintFailed" || code == "LeaseIdMissing":

@@ -66,7 +66,7 @@ func TestDeleteInAMissingGCSBucketFails(t *testing.T) {
 		w.WriteHeader(http.StatusNotFound)
 		fmt.Fprint(w, `{"error": {"message": "The specified bucket does not exist.", "errors": [{"reason": "notFound"}]}}`)
 	}))
-	wantError(t, s.Delete(t.Context(), "a"), ErrNotFound)
+	wantError(t, s.Delete(t.Context(), "a"), ErrNoStore)
 }
 
 func TestIgnoredEndpointPathIsReported(t *testing.T) {

@@ -305,9 +305,14 @@ func TestUnportableNamesAreRejected(t *testing.T) {
 func TestADirectoryMustExist(t *testing.T) {
 	s := open(t, "file://"+t.TempDir()+"/unmounted")
 	_, err := s.Put(t.Context(), "a", strings.NewReader("x"), Absent)
-	wantError(t, err, ErrNotFound)
+	wantError(t, err, ErrNoStore)
+	wantError(t, s.Delete(t.Context(), "a"), ErrNoStore)
 	for _, err := range s.List(t.Context(), "") {
-		wantError(t, err, ErrNotFound)
+		wantError(t, err, ErrNoStore)
+	}
+	_, err = s.Get(t.Context(), "a", 0, -1, io.Discard)
+	if wantError(t, err, ErrNoStore); errors.Is(err, ErrNotFound) {
+		t.Errorf("the object counts as missing: %v", err)
 	}
 }
 

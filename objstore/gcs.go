@@ -113,7 +113,7 @@ func (g *gcsStore) send(ctx context.Context, method, path string, query url.Valu
 	}
 	e := responseError(resp.StatusCode, code, string(text))
 	if e.kind == ErrNotFound && strings.Contains(e.Text, "bucket does not exist") { // the reason is that of a missing object
-		e.Code = "NoSuchBucket"
+		e = responseError(resp.StatusCode, "NoSuchBucket", string(text))
 	}
 	if e.tokenExpired() && g.token != nil {
 		g.token.expire()

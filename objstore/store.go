@@ -164,7 +164,7 @@ func (s *Store) IgnoredEndpointPath() string {
 
 // IsDirectory reports whether the store is a directory of a file system.
 func (s *Store) IsDirectory() bool {
-	_, ok := s.b.(*dirStore)
+	_, ok := s.b.(*dirBackend)
 	return ok
 }
 
@@ -276,8 +276,7 @@ func (s *Store) Delete(ctx context.Context, name string) error {
 	err := s.call(ctx, "delete", name, write, 0, func(ctx context.Context, _ *watchdog) (int64, error) {
 		return 0, s.b.delete(ctx, s.prefix+name)
 	})
-	var e *Error
-	if errors.As(err, &e) && e.kind == ErrNotFound && e.Code != "NoSuchBucket" && e.Code != "ContainerNotFound" {
+	if errors.Is(err, ErrNotFound) {
 		return nil
 	}
 	return err

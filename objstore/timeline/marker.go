@@ -28,7 +28,7 @@ func MarkStore(ctx context.Context, s *objstore.Store, cluster string) error {
 // CheckStore returns ErrWrongStore if the store lacks the cluster's marker.
 func CheckStore(ctx context.Context, s *objstore.Store, cluster string) error {
 	_, err := s.Get(ctx, MarkersFolder+cluster, 0, -1, io.Discard)
-	if errors.Is(err, objstore.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrNoStore) {
 		return fmt.Errorf("%w: %s lacks the object %s%s; check remote.log.storage.url and that the store is mounted, "+
 			"or create that object to use this store from now on", ErrWrongStore, s, MarkersFolder, cluster)
 	}

@@ -40,7 +40,7 @@ var modules = map[string]struct {
 	"github.com/bufbuild/protocompile":        {[]string{"admin/api/generate", "internal/schema/formats"}, "reads .proto files without protoc; 2 MB of the binary"},
 	"github.com/HdrHistogram/hdrhistogram-go": {[]string{"admin/bench", "test/bench"}, "latency percentiles"},
 	"software.sslmate.com/src/go-pkcs12":      {[]string{"admin/cli"}, "writing stores that Java reads"},
-	"golang.org/x/sync/semaphore":             {[]string{"objstore/diskless"}, "limits on the bytes of concurrent transfers"},
+	"golang.org/x/sync/semaphore":             {[]string{"objstore"}, "limits on the bytes of concurrent transfers, and on the calls of a directory store"},
 	"golang.org/x/sync/singleflight":          {[]string{"node/internal/multiplex"}, "one dial for all who wait"},
 	"golang.org/x/sync/errgroup":              {nil, "fan-outs with a limit on concurrency"},
 	"golang.org/x/sys":                        {[]string{"internal/system/env", "internal/system/resources", "internal/network/socket", "broker", "test/bench/compare", "test/bench/availability", "test/bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},

@@ -85,7 +85,7 @@ func NewWarehouseBinding(o BindingOptions) *Binding {
 		},
 		verify: func(ctx context.Context) error {
 			_, err := o.Store.Get(ctx, name, 0, -1, io.Discard)
-			if errors.Is(err, objstore.ErrNotFound) {
+			if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrNoStore) {
 				return fmt.Errorf("%s is missing: check that the warehouse is mounted and shared or, if it was emptied on purpose, create that object", record.Marker)
 			}
 			return err

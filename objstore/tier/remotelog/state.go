@@ -102,6 +102,9 @@ func (c *Carrier) get(ctx context.Context, id kafkaproto.TopicPartition, name st
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, objstore.Absent, nil
 	}
+	if errors.Is(err, objstore.ErrNoStore) {
+		err = cmp.Or(c.checkStore(ctx), err) // so that health reports it like an empty mount point
+	}
 	return data.Bytes(), o.Version, err
 }
 
