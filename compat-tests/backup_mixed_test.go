@@ -53,7 +53,7 @@ func TestMixedBackupRestoresExactly(t *testing.T) {
 		megabytes = map[bool]int{false: 40, true: 5000}[full]
 	}
 	store := "file://" + t.TempDir()
-	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url="+store,
+	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url="+store,
 		"--set", "remote.log.storage.system.enable=true", "--set", "log.retention.check.interval.ms=2000", "--set", "node.memory.bytes=1073741824",
 		"--set", "diskless.cache.bytes=268435456") // so that a node merges after every 64 MiB
 	for _, b := range c.nodes {

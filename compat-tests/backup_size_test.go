@@ -26,7 +26,7 @@ func TestLargeClusterRestoreTime(t *testing.T) {
 		topics, partitions, bytes, groups = 100, 100, 10<<30, 1000
 	}
 	store := "file://" + t.TempDir()
-	c := startCluster(t, nil, "--set", "backup.enable=true", "--set", "remote.log.storage.url="+store)
+	c := startCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "remote.log.storage.url="+store)
 	admin := kadm.NewClient(openClient(t, c, backSoon...))
 	var names []string
 	for i := range topics {

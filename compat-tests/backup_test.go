@@ -32,7 +32,7 @@ func TestBackupRestoresCluster(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	store := "file://" + t.TempDir()
-	c := startThree(t, "--set", "backup.enable=true", "--set", "remote.log.storage.url="+store, "--set", "backup.interval.ms=5000",
+	c := startThree(t, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "remote.log.storage.url="+store, "--set", "backup.interval.ms=5000",
 		"--set", "transaction.max.timeout.ms=10000", "--set", "group.initial.rebalance.delay.ms=0")
 	createTopic(t, c, backupOrders, backupInputs)
 	createTopic(t, c, backupPairs, backupOutputs)

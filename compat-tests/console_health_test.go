@@ -40,7 +40,7 @@ func TestConsoleDuringMaintenanceAndOutage(t *testing.T) {
 	notKafka(t)
 	needTool(t, "chromium")
 	script := axe(t)
-	c := startCluster(t, nil, "--set", "backup.enable=true", "--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://"+t.TempDir())
+	c := startCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://"+t.TempDir())
 	b, source, browser := c.node(1), startBroker(t), startBrowser(t)
 	b.call("POST", "/v1/topics", `{"topic":"orders","partitions":3,"replicationFactor":3,"configs":{"remote.storage.enable":"true"}}`)
 	if out, err := exec.Command(b.program, "link", "create", "warehouse", "--readable", "--from", source.addr, "-b", b.addr).CombinedOutput(); err != nil {

@@ -20,7 +20,7 @@ func TestConsoleScreenshots(t *testing.T) {
 	notKafka(t)
 	needTool(t, "chromium")
 	script := axe(t)
-	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://"+t.TempDir(),
+	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://"+t.TempDir(),
 		"--set", "schema.registry.listener=127.0.0.1:0")
 	for _, b := range c.nodes {
 		b.flags = append(slices.Clone(b.flags), "--set", "audit.file="+t.TempDir()+"/audit.log")

@@ -180,7 +180,7 @@ func testIcebergTakeOver(t *testing.T, reader *driver, originalProgram, external
 	store := "file://" + t.TempDir()
 	flags := []string{
 		"--set", "iceberg.warehouse.url=file://" + memoryDir(t),
-		"--set", "backup.enable=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url=" + store,
+		"--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url=" + store,
 	}
 	if externalCatalog != "" {
 		flags = append(flags, "--set", "iceberg.catalog.url="+externalCatalog, "--set", "iceberg.catalog.credential=client:s3cret")

@@ -77,7 +77,7 @@ func TestRehearse(t *testing.T) {
 // start starts the cluster and the load. In full it has 10,000 topics more (REHEARSE_TOPICS) if many is set.
 func (r *rehearsal) start(many bool) {
 	t := r.t
-	r.c = startThree(t, "--set", "backup.enable=true", "--set", "remote.log.storage.url="+r.store, "--set", "backup.interval.ms=5000")
+	r.c = startThree(t, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "remote.log.storage.url="+r.store, "--set", "backup.interval.ms=5000")
 	createTopic(t, r.c, "orders", rehearsedPartitions)
 	topics := 10_000
 	fmt.Sscan(os.Getenv("REHEARSE_TOPICS"), &topics)

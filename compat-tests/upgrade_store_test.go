@@ -29,7 +29,7 @@ func TestStoreAndBackupSurviveRollingUpgrade(t *testing.T) {
 func upgradeStoreAndBackup(t *testing.T, before string) {
 	const partitions, earliestLocal = 3, -4
 	store := "file://" + t.TempDir()
-	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url="+store,
+	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url="+store,
 		"--set", "remote.log.storage.system.enable=true", "--set", "log.retention.check.interval.ms=200")
 	for _, b := range c.nodes {
 		b.program = before

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"time"
 
 	"github.com/streambus/streambus/internal/config"
@@ -9,16 +10,22 @@ import (
 	"github.com/streambus/streambus/objstore/backup"
 )
 
-// readBackupKey returns the key of backup.key.file. It returns nil if backups are disabled or no key is configured.
-func (n *Node) readBackupKey() (*backup.Key, error) {
-	if !n.o.Config.Bool("backup.enable") {
+// readBackupKey checks the properties that backups require, and returns the key of backup.key.file. It returns nil if backups are disabled
+// or omit credentials.
+func readBackupKey(c *config.Config) (*backup.Key, error) {
+	file := c.String("backup.key.file")
+	switch omits := c.Bool("backup.omit.credentials"); {
+	case !c.Bool("backup.enable"):
 		return nil, nil
+	case c.String("remote.log.storage.url") == "":
+		return nil, errors.New("backup.enable requires remote.log.storage.url")
+	case file == "" && !omits:
+		return nil, errors.New("backup.enable requires a key, because an unencrypted backup omits SCRAM users and other credentials: " +
+			"set backup.key.file to the same secret on all nodes, or set backup.omit.credentials=true to back up without them, as release 0.9.0 did")
+	case file != "" && omits:
+		return nil, errors.New("backup.omit.credentials=true is for backups without a key: remove it, or remove backup.key.file")
 	}
-	key, err := backup.ReadKey(n.o.Config.String("backup.key.file"))
-	if err == nil && key == nil {
-		n.log.Warn("backup.key.file is not set: passwords and tokens of users are not in the backup, nor are sensitive dynamic configs")
-	}
-	return key, err
+	return backup.ReadKey(file)
 }
 
 // runBackups writes incremental backups to the object store until the node stops.

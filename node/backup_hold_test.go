@@ -164,7 +164,7 @@ func TestDeleteRecordsLetsADueRoundBegin(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		b := &backupTest{T: t}
-		b.node = startNode(t, env.NewMem(), "backup.enable=true", "remote.log.storage.url=file://"+t.TempDir())
+		b.node = startNode(t, env.NewMem(), "backup.enable=true", "backup.omit.credentials=true", "remote.log.storage.url=file://"+t.TempDir())
 		b.client = client(t, b.node)
 		produce(b, b.client, "t", "a", "b")
 		due := time.Now().Truncate(heldInterval).Add(2 * heldInterval)

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -177,7 +178,7 @@ func TestBackupJobsAreReportedOnlyIfEnabled(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		plain := startNode(t, env.NewMem())
-		enabled := startNode(t, env.NewMem(), "backup.enable=true", "remote.log.storage.url=file://"+t.TempDir())
+		enabled := startNode(t, env.NewMem(), "backup.enable=true", "backup.omit.credentials=true", "remote.log.storage.url=file://"+t.TempDir())
 		time.Sleep(30 * time.Second)
 		for n, want := range map[*Node][]jobs.Name{plain: nil, enabled: {jobs.Backup, jobs.BackupAudit, jobs.BackupSweep}} {
 			var advanced []jobs.Name
@@ -191,4 +192,64 @@ func TestBackupJobsAreReportedOnlyIfEnabled(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestBackupNeedsAKeyOrOmitsCredentials(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{
+		"backup.omit.credentials=false": "set backup.key.file to the same secret on all nodes, or set backup.omit.credentials=true",
+		"backup.key.file=key":           "remove backup.key.file",
+	} {
+		_, err := tryNode(t, env.NewMem(), "backup.enable=true", "remote.log.storage.url=file://"+t.TempDir(), "backup.omit.credentials=true", setting)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with %s, the start returns %v", setting, err)
+		}
+	}
+}
+
+func TestBackupContinuesAfterItsDirectoryWasAbsent(t *testing.T) {
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	dir := t.TempDir() + "/store" // only the test's writer uses it
+	b.check(os.Mkdir(dir, 0o700))
+	var err error
+	b.store, err = objstore.Open("file://"+dir, objstore.Options{Env: env.System(), Attempts: 1})
+	b.check(err)
+	b.options.Store = b.store
+	failed := func(error) {}
+	b.options.Events.Failed = func(err error) { failed(err) }
+	awaitFailure := func(want string) {
+		t.Helper()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		b.done = func(time.Time, int64) {
+			t.Error("a round has succeeded without the store")
+			cancel()
+		}
+		failed = func(err error) {
+			if strings.Contains(err.Error(), want) {
+				cancel()
+			}
+		}
+		b.writer.Run(ctx)
+		failed = func(error) {}
+	}
+	b.produceLarge("t", "a")
+	_, full := b.round()
+
+	b.check(os.Rename(dir, dir+".away"))
+	produce(t, b.client, "t", "b")
+	awaitFailure("check that the directory exists")
+	b.check(os.Mkdir(dir, 0o700))
+	awaitFailure("mount the directory")
+	b.check(errors.Join(os.RemoveAll(dir), os.Rename(dir+".away", dir)))
+	if _, size := b.round(); size > full/2 {
+		t.Errorf("the next round has %d bytes, and the full copy had %d", size, full)
+	}
+	b.expectBackup("t", time.Time{}, "ab")
+
+	// The remedy for a directory that was emptied on purpose.
+	b.check(errors.Join(os.RemoveAll(dir), os.MkdirAll(dir+"/backups", 0o700), os.WriteFile(dir+"/backups/"+b.node.quorum.Image().ClusterID(), nil, 0o600)))
+	b.round()
+	b.expectBackup("t", time.Time{}, "ab")
 }

@@ -21,7 +21,7 @@ func CheckConfig(o Options) error {
 	errs := []error{n.readSecret()}
 	defer n.secret.policy.Close()
 	_, usersErr := bootstrapUsers(&n.o)
-	_, keyErr := n.readBackupKey()
+	_, keyErr := readBackupKey(o.Config)
 	errs = append(errs, usersErr, keyErr, iceberg.CheckConfig(o.Config))
 	errs = append(errs, checkStoreURLs(o))
 
@@ -44,9 +44,6 @@ func CheckConfig(o Options) error {
 func checkStoreURLs(o Options) error {
 	const remote = "remote.log.storage.url"
 	c := o.Config
-	if c.Bool("backup.enable") && c.String(remote) == "" {
-		return errors.New("backup.enable requires " + remote)
-	}
 	properties := []string{"iceberg.warehouse.url"}
 	if c.Bool("backup.enable") || c.Bool("remote.log.storage.system.enable") {
 		properties = append(properties, remote)

@@ -37,7 +37,7 @@ func (b *backupTest) awaitTiered(what string, ok func(partition.Span) bool) {
 
 func (b *backupTest) offload(value string) {
 	b.upload(value)
-	b.awaitTiered("the records leave the disk", func(s partition.Span) bool { return s.Local == s.High })
+	b.awaitTiered("the records leave the disk", func(s partition.Span) bool { return s.Local == s.Acknowledged })
 }
 
 func (b *backupTest) fork(takeOver bool) {

@@ -31,7 +31,7 @@ func (b *backupTest) dropReferences() {
 		results, err := kadm.NewClient(b.client).AlterTopicConfigs(b.Context(), []kadm.AlterConfig{{Name: "local.retention.ms", Value: &retention}}, "tiered")
 		b.check(err)
 		b.check(results[0].Err)
-		b.awaitTiered("the references are dropped", func(s partition.Span) bool { return s.Local == s.High })
+		b.awaitTiered("the references are dropped", func(s partition.Span) bool { return s.Local == s.Acknowledged })
 	}
 }
 

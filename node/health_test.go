@@ -340,7 +340,7 @@ func TestHealthOfFailingObjectStore(t *testing.T) {
 	store := t.TempDir()
 	failOn(t, os.Symlink(store, mount))
 	n, o := startOnCall(t, env.NewMem(), "remote.log.storage.url=file://"+mount, "remote.log.storage.system.enable=true",
-		"remote.log.manager.task.retry.backoff.max.ms=500", "backup.enable=true", "backup.interval.ms=5000")
+		"remote.log.manager.task.retry.backoff.max.ms=500", "backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000")
 	o.await("a backup", func(r *health.Report) bool {
 		return r.Healthy && !r.Nodes[0].Backup.LastSuccess.IsZero() && r.Nodes[0].Backup.RestorePoint != nil
 	})

@@ -138,7 +138,7 @@ func TestIcebergReadsAndHoldsTieredRecords(t *testing.T) {
 	}
 	for _, value := range []string{"a", "b"} {
 		w.send(value)
-		awaitSpan("the records leave the disk", func(s partition.Span) bool { return s.Local == s.High })
+		awaitSpan("the records leave the disk", func(s partition.Span) bool { return s.Local == s.Acknowledged })
 	}
 	w.resume()
 	w.expect("ab")

@@ -135,6 +135,10 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	backupKey, err := readBackupKey(o.Config)
+	if err != nil {
+		return nil, err
+	}
 	o.starting = ctx
 	o.catchUpTimeout = cmp.Or(o.catchUpTimeout, defaultCatchUpTimeout)
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
@@ -145,6 +149,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 		debug.SetMemoryLimit(set.budget.runtimeLimit(o.Config))
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
+	n.stores.backupKey = backupKey
 	n.session.node = n
 	n.session.elected = make(chan struct{}, 1)
 	n.clock = pause.Watch(o.Env.Clock, n.logPause)

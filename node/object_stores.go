@@ -47,7 +47,7 @@ type objectStores struct {
 	guard      *ownership.Guard   // permits the writes to store; nil without one
 	unguarded  *objstore.Store    // only for the cluster's marker, which belongs to no timeline
 	remoteLogs *remotelog.Carrier // nil without tiered storage
-	backupKey  *backup.Key        // encrypts the secrets in backups; may be nil
+	backupKey  *backup.Key        // encrypts backups; nil if they omit credentials
 
 	backups atomic.Pointer[backup.Writer] // nil unless backups run
 	sweep   storeSweep                    // of the active controller
@@ -66,19 +66,12 @@ type objectStores struct {
 // openStore opens the object store, if tiered storage or backups need one.
 func (n *Node) openStore(ctx context.Context) error {
 	c := n.o.Config
-	url, tiers := c.String("remote.log.storage.url"), c.Bool("remote.log.storage.system.enable")
-	switch backups := c.Bool("backup.enable"); {
-	case !tiers && !backups:
+	switch {
+	case !c.Bool("remote.log.storage.system.enable") && !c.Bool("backup.enable"):
 		return nil
-	case url == "" && backups:
-		return errors.New("backup.enable requires remote.log.storage.url")
-	case url == "":
+	case c.String("remote.log.storage.url") == "":
 		n.log.Warn("remote.log.storage.system.enable is set but remote.log.storage.url is not: tiered topics stay on local disk")
 		return nil
-	}
-	var err error
-	if n.stores.backupKey, err = n.readBackupKey(); err != nil {
-		return err
 	}
 	probe, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()

@@ -213,7 +213,7 @@ func runRestoreModel(t *testing.T, seed uint64, held bool) *restoreModel {
 	settings := []string{"log.wal.file.bytes=1048576", "log.retention.check.interval.ms=500", "share.coordinator.snapshot.update.records.per.snapshot=10"}
 	if held {
 		settings = append(settings, "log.cleaner.backoff.ms=300", "share.coordinator.state.topic.prune.interval.ms=700", "remote.log.storage.url=s3://made-up/",
-			"backup.enable=true", fmt.Sprint("backup.interval.ms=", modelInterval.Milliseconds()), fmt.Sprint("backup.full.interval.ms=", time.Minute.Milliseconds()))
+			"backup.enable=true", "backup.omit.credentials=true", fmt.Sprint("backup.interval.ms=", modelInterval.Milliseconds()), fmt.Sprint("backup.full.interval.ms=", time.Minute.Milliseconds()))
 	} else { // so that some points are exact
 		settings = append(settings, "log.cleaner.backoff.ms=13000", "share.coordinator.state.topic.prune.interval.ms=23000")
 	}

@@ -60,7 +60,7 @@ func (b *backupTest) check(err error) {
 // start starts a node and makes it the current one.
 func (b *backupTest) start(disk env.FS, settings ...string) {
 	n := startNode(b, disk, append(settings, "remote.log.storage.system.enable=true", "remote.log.storage.url=file://"+b.dir,
-		"backup.enable=true", "backup.interval.ms=3000000000000")...)
+		"backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=3000000000000")...)
 	b.node = n
 	b.client = client(b, n, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	b.writer = nil
@@ -110,7 +110,7 @@ func (b *backupTest) upload(value string) {
 	produce(b, b.client, "tiered", value)
 	await(b.T, "the record is tiered", []*Node{b.node}, func(*controller.Image) bool {
 		s, err := leader(b, b.node, "tiered", 0).Span()
-		return err == nil && s.Tiered == s.High
+		return err == nil && s.Tiered == s.Acknowledged
 	})
 }
 

@@ -24,7 +24,7 @@ import (
 func startAlone(t *testing.T, settings ...string) *zones {
 	z := &zones{gateways: gateways{t: t}, store: t.TempDir()}
 	z.settings = append([]string{
-		"remote.log.storage.system.enable=true", "remote.log.storage.url=file://" + z.store, "backup.enable=true", "backup.interval.ms=5000",
+		"remote.log.storage.system.enable=true", "remote.log.storage.url=file://" + z.store, "backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000",
 		"log.retention.check.interval.ms=1000", "diskless.gc.interval.ms=1000", "remote.log.delete.delay.ms=1000",
 	}, settings...)
 	z.disks[1] = diskWith(t, oldSecret)

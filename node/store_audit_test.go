@@ -102,7 +102,7 @@ func TestAuditRepairsOrReportsTieredObjects(t *testing.T) {
 
 func TestAuditRepairsTheBackupOfAFormerLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		z := startOrdinaryZones(t, "backup.enable=true", "backup.interval.ms=5000")
+		z := startOrdinaryZones(t, "backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000")
 		time.Sleep(11 * time.Second)
 		before := len(z.stored("backup/data/*-2-*"))
 		z.produce(z.direct(), 0, 3)
@@ -157,7 +157,7 @@ func TestAuditReportsWhatOnlyOlderRestorePointsNeed(t *testing.T) {
 
 func TestHealthCarriesTheResultOfBackupVerify(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		z := startZones(t, map[string]string{"segment.ms": "1"}, "admin.listener=127.0.0.1:0", "backup.enable=true")
+		z := startZones(t, map[string]string{"segment.ms": "1"}, "admin.listener=127.0.0.1:0", "backup.enable=true", "backup.omit.credentials=true")
 		store, o := z.nodes[1].stores.unguarded, onCallAt(t, z.nodes[3])
 		verify := func(deep bool, key *backup.Key) error {
 			started := time.Now()

@@ -2,7 +2,7 @@ package partition
 
 // A restore point needs records that cleanup would remove before the backup has read them.
 //
-// A round of the backup notes the high watermarks when it is due, and reads the logs afterwards. A restore also aborts the transactions of
+// A round of the backup notes the ends of the acknowledged records when it is due, and reads the logs afterwards. A restore also aborts the transactions of
 // the point's last second. So the point lacks some records that the log has, and those must not be the reason for removing others:
 //
 //   - Compaction must not remove a record in favour of one that the point lacks. It therefore stays compactionLag behind the last

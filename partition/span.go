@@ -15,8 +15,10 @@ type Span struct {
 	Start  kafkaproto.Offset // log start offset
 	Local  kafkaproto.Offset // local log start offset
 	Tiered kafkaproto.Offset // end offset of tiered storage, or -1 if it has nothing
-	High   kafkaproto.Offset // high watermark
-	End    kafkaproto.Offset // log end offset
+	End    kafkaproto.Offset // log end offset; of a held leader the high watermark, because tiered records may replace the later ones
+	// Acknowledged is the end of the records that producers may have been told are written. It exceeds the high watermark while followers
+	// lack acks=1 records, or records that an earlier leader may have acknowledged. Only a later leader epoch can replace those.
+	Acknowledged kafkaproto.Offset
 
 	Generation uint64         // controller.Image.Generation
 	Manifest   *tier.Manifest // ends at Tiered; nil if the log has none, or it has not been read
@@ -38,7 +40,14 @@ func (p *Partition) Span() (Span, error) {
 	}
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	s.Epoch = v.metadataLeader.epoch
-	s.High = max(v.high, s.Start, s.Local, s.Tiered) // a new leader's high watermark may lag
+	s.Acknowledged = max(v.high, s.Start, s.Local, s.Tiered) // a new leader's high watermark may lag
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader.Held() {
+		s.End = s.Acknowledged
+	} else if !topic.mirror { // it has no producers, and truncates with its source
+		s.Acknowledged = max(s.Acknowledged, min(p.acknowledged, p.writtenEnd))
+	}
 	return s, v.err
 }
 

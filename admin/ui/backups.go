@@ -19,7 +19,7 @@ func backups(v *visit) error {
 		v.add("").Notice = &notice{
 			Title: "Backups are not enabled",
 			Text:  "A backup continuously copies records, group offsets and metadata to an object store, for point-in-time restore. Set these properties on every node:",
-			Code:  "backup.enable=true\n" + exampleStore,
+			Code:  "backup.enable=true\nbackup.key.file=/etc/streambus/backup.key\n" + exampleStore,
 		}
 		return nil
 	}

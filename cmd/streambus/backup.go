@@ -155,7 +155,14 @@ func (l *listedBackup) writeSummary(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, excluding tiered objects\n",
 		l.Cluster, l.Timeline, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), describeAge(l.Newest), l.Moments, l.Brokers, l.Topics, l.Partitions,
 		cli.FormatBytes(l.Bytes))
+	writeWarnings(w, l.Omissions)
 	return err
+}
+
+func writeWarnings(w io.Writer, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
 }
 
 func newBackupVerify(a *app) *cobra.Command {

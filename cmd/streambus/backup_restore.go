@@ -171,6 +171,7 @@ func (r *restoring) restoreNode(ctx context.Context, url string, catalog *backup
 		}
 		found, err := catalog.RestoreMetadata(point, target, r.dry)
 		result.Topics, result.Partitions, result.metadata = found.Topics, found.Partitions, !r.dry
+		result.Omissions = found.Omissions
 		result.Iceberg = describeRestoredTables(found, cfg, true, time.Now())
 		return result, err
 	}
@@ -187,6 +188,7 @@ func (r *restoring) restoreNode(ctx context.Context, url string, catalog *backup
 	bar.Done()
 	result.At, result.Topics, result.Partitions, result.Bytes, result.Tiered = found.At, found.Topics, found.Partitions, found.Bytes, found.Tiered
 	result.Gaps, result.took = append(result.Gaps, found.Gaps...), time.Since(began)
+	result.Omissions = found.Omissions
 	result.Iceberg = describeRestoredTables(found, cfg, false, time.Now())
 	if err == nil && found.Tiered > 0 && isOtherStore(cfg.String("remote.log.storage.url"), url) {
 		target.Warn(fmt.Sprintf("tiered records stay in %s, which is not this node's remote.log.storage.url: "+
@@ -216,6 +218,7 @@ type restoredNode struct {
 	Bytes      int64           `json:"bytes"`
 	Tiered     int             `json:"tieredPartitions"`
 	Gaps       []string        `json:"gaps"`
+	Omissions  []string        `json:"omissions,omitempty"`
 	Iceberg    *restoredTables `json:"iceberg,omitempty"`
 	dry        bool
 	took       time.Duration
@@ -227,6 +230,7 @@ func (r *restoredNode) WriteTable(w io.Writer) error {
 	for _, g := range r.Gaps {
 		fmt.Fprintln(w, g)
 	}
+	writeWarnings(w, r.Omissions)
 	if r.Iceberg != nil {
 		fmt.Fprintln(w, r.Iceberg)
 	}

@@ -14,7 +14,7 @@ import (
 
 func TestRestoreSeveralTopicsToOnePoint(t *testing.T) {
 	url := "file://" + t.TempDir()
-	b := "--bootstrap=" + broker(t, "", "backup.enable=true", "backup.interval.ms=5000", "remote.log.storage.url="+url)
+	b := "--bootstrap=" + broker(t, "", "backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000", "remote.log.storage.url="+url)
 	for _, topic := range []string{"orders", "payments"} {
 		must(t, "", "topic", "create", topic, b)
 		must(t, topic+"\n", "produce", topic, b)
@@ -45,7 +45,7 @@ func TestRestoreSeveralTopicsToOnePoint(t *testing.T) {
 
 func TestRestoreReportsWhichConfigsTheClusterRejects(t *testing.T) {
 	url := "file://" + t.TempDir()
-	source := "--bootstrap=" + broker(t, "", "backup.enable=true", "backup.interval.ms=5000", "remote.log.storage.url="+url,
+	source := "--bootstrap=" + broker(t, "", "backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000", "remote.log.storage.url="+url,
 		"remote.log.storage.system.enable=true", "schema.registry.listener=127.0.0.1:0")
 	target := "--bootstrap=" + broker(t, "")
 	for _, c := range [][2]string{{"validated", "confluent.value.schema.validation=true"}, {"tiered", "remote.storage.enable=true"}} {
@@ -71,6 +71,22 @@ func TestRestoreReportsWhichConfigsTheClusterRejects(t *testing.T) {
 	code, _, stderr = call(t, "", "backup", "restore", url, target, "--topic=tiered")
 	if code == exitClean || !strings.Contains(stderr, "interrupted restore") {
 		t.Errorf("an existing topic: exit code %d: %s", code, stderr)
+	}
+}
+
+func TestCommandsReportThatABackupHasNoCredentials(t *testing.T) {
+	url := "file://" + t.TempDir()
+	broker(t, "", "backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000", "remote.log.storage.url="+url)
+	for _, args := range [][]string{{"list"}, {"verify"}, {"restore", "--data-dir", t.TempDir(), "--dry-run"}} {
+		var out string
+		testwait.Until(t, "backup "+args[0]+" succeeds", func() bool {
+			var code int
+			code, out, _ = call(t, "", append([]string{"backup", args[0], url}, args[1:]...)...)
+			return code == exitClean
+		})
+		if !strings.Contains(out, "warning: the backup has no credentials") {
+			t.Errorf("backup %s prints %s", args[0], out)
+		}
 	}
 }
 

@@ -55,6 +55,7 @@ func (r *restoring) restoreTopics(ctx context.Context, catalog *backup.Catalog, 
 	var configErrors error
 	for i, topic := range topics {
 		results[i].At = topic.At
+		results[i].Omissions = topic.Omissions
 		results[i].Gaps = append([]string{}, topic.Gaps...)
 		if r.dry {
 			continue
@@ -152,6 +153,7 @@ type restoredTopic struct {
 	Records    int64     `json:"records"`
 	Bytes      int64     `json:"bytes"`
 	Gaps       []string  `json:"gaps"`
+	Omissions  []string  `json:"omissions,omitempty"`
 	dry        bool
 }
 
@@ -160,6 +162,7 @@ func (r *restoredTopic) WriteTable(w io.Writer) error {
 	for _, g := range r.Gaps {
 		fmt.Fprintln(w, g)
 	}
+	writeWarnings(w, r.Omissions)
 	if r.dry {
 		_, err := fmt.Fprintf(w, "topic %s of cluster %s would be restored as it was at %s, as %s\n", r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As)
 		return err

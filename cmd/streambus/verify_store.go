@@ -63,7 +63,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 		}
 	}
 	if expectBackup && v.BackupChunks == 0 && len(v.Problems) == 0 {
-		const noBackup = "the store has no backup: set backup.enable=true, or wait for the first round"
+		const noBackup = "the store has no backup: set backup.enable=true and backup.key.file, or wait for the first round"
 		if v.Logs == 0 && len(found.WALObjects) == 0 {
 			v.Problems = append(v.Problems, noBackup)
 		} else { // the command also serves clusters that only tier their topics
@@ -146,9 +146,7 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	for _, p := range v.Problems {
 		fmt.Fprintln(w, p)
 	}
-	for _, warning := range v.Warnings {
-		fmt.Fprintln(w, "warning:", warning)
-	}
+	writeWarnings(w, v.Warnings)
 	found, newest := "no problems", "restorable up to"
 	if n := len(v.Problems); n > 0 {
 		found = fmt.Sprintf("%d problems", n)
@@ -156,6 +154,7 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	}
 	for _, p := range v.Newest {
 		fmt.Fprintf(w, "cluster %s, timeline %s: %s %s (%s)\n", p.Cluster, p.Timeline, newest, p.At.Format(time.RFC3339), describeAge(p.At))
+		writeWarnings(w, p.Omissions)
 	}
 	if v.WALObjects > 0 {
 		found += fmt.Sprintf(" in %d WAL objects,", v.WALObjects)

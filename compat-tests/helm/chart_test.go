@@ -235,7 +235,9 @@ func TestSchemaRejectsInvalidValues(t *testing.T) {
 
 		"{config: {metadata.log.dir: /m}, extraVolumes: [{name: m, emptyDir: {}}], extraVolumeMounts: [{name: m, mountPath: /m}]}": "is not on a persistent volume",
 
-		"backup: {enabled: true}":                                      "objectStore.url",
+		"{backup: {enabled: true}, objectStore: {url: 's3://b'}}":      "backup.omitCredentials=true",
+		"backup: {keySecretName: k, omitCredentials: true}":            "without a key",
+		"backup: {enabled: true, omitCredentials: true}":               "objectStore.url",
 		"preflight: {enabled: false}":                                  "clusterSecret.secretName",
 		"rack: {enabled: true}":                                        "serviceAccount",
 		"topics: [{name: t, replicationFactor: 4}]":                    "replicationFactor",

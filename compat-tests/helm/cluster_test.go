@@ -141,7 +141,7 @@ func TestDefaultCluster(t *testing.T) {
 		"{tls: {secretName: broken}, listeners: {clients: {tls: false}}}":                           "tls-combined.pem",
 		"sasl: {secretName: broken}":                                                                "cluster.scram.users",
 		"{backup: {enabled: true, keySecretName: broken}, objectStore: {url: 'file:///mnt/store'}}": "a key needs at least",
-		"{backup: {enabled: true}, objectStore: {url: 'ftp://store'}}":                              "URL scheme",
+		"{backup: {enabled: true, omitCredentials: true}, objectStore: {url: 'ftp://store'}}":       "URL scheme",
 		"tls: {secretName: misspelled}":                                                             "/etc/streambus/tls does not exist",
 		"objectStore: {secretName: misspelled}":                                                     "/etc/streambus/object-store does not exist",
 		"tls: {secretName: certs}":                                                                  "from PLAINTEXT to SSL",

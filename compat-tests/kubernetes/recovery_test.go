@@ -23,7 +23,7 @@ spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
 `
 	backupValues = `
 objectStore: {url: "` + storeURL + `"}
-backup: {enabled: true}
+backup: {enabled: true, omitCredentials: true}
 extraVolumes: [{name: store, persistentVolumeClaim: {claimName: store}}]
 extraVolumeMounts: [{name: store, mountPath: /store, subPath: backup}]
 `

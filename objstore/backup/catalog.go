@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"weak"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -28,6 +29,7 @@ type Catalog struct {
 	root       string
 	unreadable sync.Map         // names of chunks whose tables are
 	chain      sync.Map         // chainedChunk by name
+	plain      sync.Map         // weak pointers to the images that were read from unencrypted objects
 	tiered     map[string]int64 // sizes of tiered objects by name below a root; see listTiered
 	store      *objstore.Store
 	key        *Key
@@ -301,6 +303,9 @@ func (c *Catalog) readImage(ctx context.Context, at kafkaproto.Timestamp) (*cont
 	img, err := decodeMetadata(data, c.key)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if data[len(metadataMagic)] == plain {
+		c.plain.Store(weak.Make(img), true)
 	}
 	return img, nil
 }

@@ -53,3 +53,20 @@ func TestKeyRejectsUnencryptedObjects(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOnlyUnencryptedMetadataOmitsCredentials(t *testing.T) {
+	t.Parallel()
+	key := testKey(t, "a key of sixteen bytes")
+	for written, want := range map[*Key]int{nil: 1, key: 0} {
+		s := newPointStore(t)
+		s.rounds("C", 1, 1, 1, 2)
+		data, err := encodeMetadata(s.image, written)
+		s.check(err)
+		s.bucket.Poke("C"+metadataFolder+timeName(onDay(1)), data)
+		catalog, err := Open(t.Context(), s.store, "C", key.AllowUnencrypted())
+		s.check(err)
+		if got, err := catalog.Summary(t.Context()); err != nil || len(got.Omissions) != want {
+			t.Errorf("got %q, %v, want %d omissions", got.Omissions, err, want)
+		}
+	}
+}

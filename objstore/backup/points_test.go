@@ -218,3 +218,20 @@ func testRetirementIsLocalToAStore(t *testing.T) {
 	_, err := Open(t.Context(), second.store, Selection{}, nil)
 	second.check(err)
 }
+
+func TestSummaryPassesOverARoundThatLacksRecords(t *testing.T) {
+	t.Parallel()
+	s := newPointStore(t)
+	s.rounds("C", 1, 2, 1, 2)
+	overtaken := piece{Whole: true}
+	overtaken.setKind(kindIncomplete)
+	for _, c := range []struct{ spoiled, newest, omissions int }{{2, 1, 1}, {1, 2, 2}} {
+		s.round("C", c.spoiled, 2, overtaken, roundSummary{oldest: onDay(c.spoiled)}.piece())
+		catalog, err := Open(t.Context(), s.store, "C", nil)
+		s.check(err)
+		got, err := catalog.Summary(t.Context())
+		if err != nil || !got.Newest.Equal(timeOf(onDay(c.newest))) || len(got.Omissions) != c.omissions {
+			t.Errorf("with an incomplete round on day %d: %+v, %v", c.spoiled, got, err)
+		}
+	}
+}

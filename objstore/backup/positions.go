@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,11 +16,11 @@ import (
 const idlePieceInterval = time.Hour
 
 // findPositions looks for logs that this node has begun to lead in what the last rounds say, so that they need not be put from their beginning. Those that
-// are not found there, or went on otherwise after an unclean election, are. In leader epoch 0 nobody else has led a log, and there is nothing to look for.
+// are not found there, or went on otherwise after an election that lost records, are. In leader epoch 0 nobody else has led a log, and there is nothing to look for.
 func (w *Writer) findPositions(ctx context.Context, all []led, at kafkaproto.Timestamp) error {
 	unknown := map[kafkaproto.TopicPartition]*led{}
 	for i := range all {
-		if old, ok := w.at[all[i].p.ID()]; (!ok || old.epoch != all[i].Epoch) && all[i].High > 0 && all[i].Epoch > 0 {
+		if old, ok := w.at[all[i].p.ID()]; (!ok || old.epoch != all[i].Epoch) && all[i].Acknowledged > 0 && all[i].Epoch > 0 {
 			unknown[all[i].p.ID()] = &all[i]
 		}
 	}
@@ -49,27 +50,57 @@ func (w *Writer) findPositions(ctx context.Context, all []led, at kafkaproto.Tim
 	return nil
 }
 
-// checkLast forgets all positions if the store lacks part of the last round, as when it has been unmounted or emptied. Otherwise every later
-// restore point would build on pieces that are not there.
+// checkLast forgets all positions if the store has lost part of the last round. Otherwise every later restore point would build on pieces
+// that are not there.
 func (w *Writer) checkLast(ctx context.Context) error {
-	names := w.written
-	if w.metadataAt != 0 && w.metadataAt == w.last {
-		names = append(slices.Clip(names), w.root+metadataFolder+timeName(w.metadataAt))
-	}
-	err := objstore.Each(ctx, slices.Values(names), func(ctx context.Context, name string) error {
-		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
+	err := w.readLast(ctx)
+	if !unreadable(err) {
 		return err
-	})
-	if unreadable(err) {
+	}
+	if err := w.checkMounted(ctx); err != nil {
+		return err
+	}
+	if err = w.readLast(ctx); unreadable(err) { // again, because the directory may have been mounted in between
 		w.startOver(fmt.Errorf("the store has lost the previous backup round; starting a full backup: %w", err))
 		return nil
 	}
 	return err
 }
 
+// readLast reads the first byte of each object of the last round.
+func (w *Writer) readLast(ctx context.Context) error {
+	names := w.written
+	if w.metadataAt != 0 && w.metadataAt == w.last {
+		names = append(slices.Clip(names), w.root+metadataFolder+timeName(w.metadataAt))
+	}
+	return objstore.Each(ctx, slices.Values(names), func(ctx context.Context, name string) error {
+		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
+		return err
+	})
+}
+
+// checkMounted fails if a directory store has neither the end of the last round nor the backup's marker, like an empty mount point. A round
+// that is written there would be hidden by the next mount, so it must not become the base of later ones.
+func (w *Writer) checkMounted(ctx context.Context) error {
+	if !w.o.Store.IsDirectory() || len(w.written) == 0 {
+		return nil
+	}
+	for _, name := range []string{w.written[len(w.written)-1], clustersFolder + w.root} {
+		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
+		if err == nil || errors.Is(err, objstore.ErrRange) {
+			return nil
+		}
+		if !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+	}
+	return fmt.Errorf("%s lacks the backup: mount the directory or, if it was emptied on purpose, create the file %s%s in it to start a full backup",
+		w.o.Store, clustersFolder, w.root)
+}
+
 func (w *Writer) startOver(cause error) {
 	w.failed(cause)
-	w.audits.expect(roundID{w.last, w.o.NodeID}) // an audit reports it, unless the store was only unmounted
+	w.audits.expect(roundID{w.last, w.o.NodeID}) // an audit reports it
 	w.audits.lastFull = 0
 	w.audits.nextWindow = w.last
 	w.distrustUpTo(w.last)

@@ -51,6 +51,7 @@ type Restored struct {
 	Bytes              int64 // of records written to the disk
 	Tiered             int   // logs whose older records stay in the store
 	Gaps               []string
+	Omissions          []string  // what the point lacks although it has no gaps
 	IcebergTopics      []string  // the sorted topics with an iceberg.mode
 	Heartbeat          time.Time // when the original cluster last reported to the store; zero if unknown
 }
@@ -118,6 +119,7 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 		c: c, o: o, at: p.round, label: p.label(), logs: pl.logs, open: map[kafkaproto.TopicPartition]*restoredLog{},
 		outcomes: newOutcomes(p.label()), found: Restored{At: p.At, Gaps: pl.gaps, IcebergTopics: icebergTopics(p.image), Heartbeat: d.Heartbeat},
 	}
+	r.found.Omissions = c.omissions(p)
 	if len(pl.gaps) > 0 && !o.AcceptGaps {
 		return r.found, c.rejectGaps(ctx, pl, pl.gaps)
 	}

@@ -47,5 +47,7 @@ func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, e
 	if err == nil && !dryRun {
 		err = writeImage(o.Env.FS, dir, image)
 	}
-	return Restored{At: p.At, Topics: p.image.NumTopics(), Partitions: p.image.NumPartitions(), IcebergTopics: icebergTopics(p.image)}, err
+	return Restored{
+		At: p.At, Topics: p.image.NumTopics(), Partitions: p.image.NumPartitions(), IcebergTopics: icebergTopics(p.image), Omissions: c.omittedCredentials(p),
+	}, err
 }

@@ -66,12 +66,13 @@ func (l led) continues(old position) bool {
 // overtaken reports whether compaction may have removed tombstones or transaction markers that the backup does not have yet. A restore
 // would then bring back deleted keys and aborted records from the earlier pieces, so the log needs a full backup.
 func (l led) overtaken(next kafkaproto.Offset, seen kafkaproto.Timestamp) bool {
-	return next < l.High && l.p.MayHaveExpired(next, l.steps.notBefore(seen))
+	return next < l.Acknowledged && l.p.MayHaveExpired(next, l.steps.notBefore(seen))
 }
 
 var (
 	errOvertaken = errors.New("compaction has overtaken the backup; the next round copies the whole partition")
 	errRead      = errors.New("read failed")
+	errNewEpoch  = errors.New("the leader epoch has changed")
 	errRemoved   = errors.New("the round is late, and compaction or DeleteRecords has not waited for it; the next round makes a restore point")
 )
 
@@ -90,7 +91,7 @@ func (r *round) addAll(all []led) error {
 			return nil
 		}
 		from := max(r.w.at[l.p.ID()].next, l.begin())
-		if !l.p.HasReferences() || from >= l.High {
+		if !l.p.HasReferences() || from >= l.Acknowledged {
 			ahead.Fail(add())
 			continue
 		}
@@ -112,8 +113,8 @@ func (r *round) add(l *led) error {
 	if whole {
 		pos = position{epoch: l.Epoch, generation: l.Generation, next: l.begin(), seen: r.at, whole: r.at}
 	}
-	l.High = max(l.High, pos.next) // a new leader's high watermark may lag
-	unchanged := !whole && pos.next == l.High && pos.start == l.Start && pos.tiered == l.Tiered && pos.pinned == l.Manifest
+	l.Acknowledged = max(l.Acknowledged, pos.next) // a held leader's may lag
+	unchanged := !whole && pos.next == l.Acknowledged && pos.start == l.Start && pos.tiered == l.Tiered && pos.pinned == l.Manifest
 	if unchanged && r.w.steps.between(pos.told, r.at) < millis(idlePieceInterval) && !r.w.copyIsDue(id, pos.whole, r.at) {
 		pos.seen = r.at
 		r.positions[id] = pos
@@ -159,7 +160,7 @@ func (r *round) lostRecords(l *led, start kafkaproto.Offset) bool {
 }
 
 func (r *round) addIncomplete(l *led, err error) {
-	p := l.piece(kindIncomplete, l.High)
+	p := l.piece(kindIncomplete, l.Acknowledged)
 	p.Whole = errors.Is(err, errRemoved)
 	r.addPiece(p, len(r.chunk.data))
 	if now, lost := l.p.Span(); lost == nil && now.Epoch == l.Epoch {
@@ -242,7 +243,7 @@ func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
 		return nil
 	}
 	pos.copyNext = p.Next
-	if err == nil && p.Next >= l.High && !r.lostRecords(&l, start) { // else the copy serves only later points
+	if err == nil && p.Next >= l.Acknowledged && !r.lostRecords(&l, start) { // else the copy serves only later points
 		end := l.piece(kindCopyEnd, p.Next)
 		end.Cut = pos.cut
 		r.addPiece(end, len(r.chunk.data))
@@ -252,7 +253,7 @@ func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
 	return err
 }
 
-// copy adds pieces from p.Next up to the high watermark, or until spent, which may be nil, reports true. It leaves p empty at the offset that it
+// copy adds pieces from p.Next up to l.Acknowledged, or until spent, which may be nil, reports true. It leaves p empty at the offset that it
 // has reached. If retention overtakes it, it continues at the new log start offset. Errors of the log wrap errRead.
 func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 	var cursor log.Cursor
@@ -265,7 +266,7 @@ func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 		start := len(r.chunk.data)
 		var err error
 		paused := false
-		for err == nil && p.Next < l.High && len(r.chunk.data) < r.chunkLimit() && !paused {
+		for err == nil && p.Next < l.Acknowledged && len(r.chunk.data) < r.chunkLimit() && !paused {
 			err = r.readBatches(l, p, cut, &cursor)
 			paused = spent != nil && spent()
 		}
@@ -275,7 +276,7 @@ func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 			p.Whole = false
 			p.From = p.Next
 		}
-		if err == nil && (paused || p.Next >= l.High) {
+		if err == nil && (paused || p.Next >= l.Acknowledged) {
 			return nil
 		}
 		if err == nil {
@@ -285,7 +286,7 @@ func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
 		if lost != nil || now.Epoch != l.Epoch || now.Start <= p.Next {
 			return fmt.Errorf("%w at offset %d: %w", errRead, p.Next, err)
 		}
-		l.Start = min(now.Start, l.High)
+		l.Start = min(now.Start, l.Acknowledged)
 		l.Tiered = kafkaproto.NoOffset
 		l.Manifest = nil
 		since := p.Since
@@ -321,15 +322,18 @@ func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) e
 	if err != nil {
 		return err
 	}
-	next := l.High // if only offsets without records follow
+	if now, err := l.p.Span(); err != nil || now.Epoch != l.Epoch {
+		return cmp.Or(err, errNewEpoch) // a successor's records may have replaced the uncommitted ones during the read
+	}
+	next := l.Acknowledged // if only offsets without records follow
 	for rest := data[len(r.chunk.data):]; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
 		if err != nil {
 			return err
 		}
-		if b.BaseOffset() >= l.High { // not committed when the round began
+		if b.BaseOffset() >= l.Acknowledged { // not acknowledged when the round began
 			data = data[:len(data)-len(rest)]
-			next = l.High
+			next = l.Acknowledged
 			break
 		}
 		cut.add(b)

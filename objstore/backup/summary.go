@@ -20,6 +20,8 @@ type Summary struct {
 	Topics     int       `json:"topics"`
 	Partitions int       `json:"partitions"`
 	Bytes      int64     `json:"bytes"`
+	// Omissions say what the newest point lacks.
+	Omissions []string `json:"omissions,omitempty"`
 }
 
 // Summary describes the backup.
@@ -28,8 +30,16 @@ func (c *Catalog) Summary(ctx context.Context) (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
+	newest, defect, err := c.lastWithoutDefect(ctx, newest)
+	if err != nil {
+		return Summary{}, err
+	}
 	s := Summary{
 		Cluster: c.Cluster, Timeline: c.Timeline, Newest: newest.At, Bytes: c.bytes, Topics: newest.image.NumTopics(), Partitions: newest.image.NumPartitions(),
+		Omissions: c.omissions(newest),
+	}
+	if defect != "" {
+		s.Omissions = append(s.Omissions, "the newest restore point is incomplete: "+defect)
 	}
 	for range newest.image.Brokers() {
 		s.Brokers++
@@ -41,6 +51,26 @@ func (c *Catalog) Summary(ctx context.Context) (Summary, error) {
 	s.Oldest = points[0].At
 	s.Moments = len(points)
 	return s, nil
+}
+
+// lastWithoutDefect passes over the points whose own rounds lack records, as a restore does (settled), but without the cost of a plan.
+// If there is no better point nearby, it returns p and its defect.
+func (c *Catalog) lastWithoutDefect(ctx context.Context, p Point) (_ Point, defect string, _ error) {
+	candidate := p
+	for range maxTries {
+		found, err := c.defectOfRounds(ctx, candidate.round)
+		if err != nil || found == "" {
+			return candidate, "", err
+		}
+		defect = cmp.Or(defect, found)
+		candidate, err = c.pointUpTo(ctx, candidate.round-1)
+		if isNoBackup(err) || unreadable(err) {
+			break
+		} else if err != nil {
+			return Point{}, "", err
+		}
+	}
+	return p, defect, nil
 }
 
 // retained returns the restore points up to newest, oldest first. It omits rounds that remain only as the base of later ones, and those with

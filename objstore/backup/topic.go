@@ -24,6 +24,7 @@ type Topic struct {
 	// AcceptGaps makes Plan and Read list missing records in Gaps. Otherwise they fail with ErrGaps.
 	AcceptGaps bool
 	Gaps       []string
+	Omissions  []string  // set by Plan: what the topic may lack although it has no gaps
 	At         time.Time // set by Plan; it may be a little before the requested point
 
 	c     *Catalog
@@ -65,6 +66,7 @@ func PlanTopics(ctx context.Context, topics ...*Topic) error {
 	for _, t := range topics {
 		pl.named = append(pl.named, t.found.ID)
 		t.At = pl.At
+		t.Omissions = offlinePartitions(pl.Point, func(other *controller.Topic) bool { return other.ID == t.found.ID })
 		t.Gaps = slices.DeleteFunc(slices.Clone(pl.gaps), func(gap string) bool {
 			return slices.ContainsFunc(topics, func(other *Topic) bool {
 				return other.found.ID != t.found.ID && strings.Contains(gap, other.found.ID.String()) // see logName

@@ -41,6 +41,8 @@ type NewestPoint struct {
 	Cluster  string    `json:"cluster"`
 	Timeline string    `json:"timeline"`
 	At       time.Time `json:"at"`
+	// Omissions say what the point lacks although it has no gaps.
+	Omissions []string `json:"omissions,omitempty"`
 }
 
 // verification looks at the chunks of a backup.
@@ -320,7 +322,7 @@ func (v *verification) plans() error {
 		}
 	}
 	if len(last.gaps) == 0 {
-		v.found.Newest = []NewestPoint{{c.Cluster, c.Timeline, last.At}}
+		v.found.Newest = []NewestPoint{{c.Cluster, c.Timeline, last.At, c.omissions(last.Point)}}
 	}
 	return v.checkLag(newest)
 }

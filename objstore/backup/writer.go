@@ -88,7 +88,7 @@ type Writer struct {
 type position struct {
 	epoch kafkaproto.LeaderEpoch
 	next  kafkaproto.Offset
-	seen  kafkaproto.Timestamp // of the last round in which next was the high watermark
+	seen  kafkaproto.Timestamp // of the last round in which next was the end of the acknowledged records
 	whole kafkaproto.Timestamp // when the log was last put from its beginning
 	told  kafkaproto.Timestamp // of the last round with a piece of it
 
@@ -245,6 +245,9 @@ func (w *Writer) round(ctx context.Context, due time.Time) error {
 		}
 	}
 	if err := r.finish(metadata); err != nil {
+		return err
+	}
+	if err := w.checkMounted(ctx); err != nil {
 		return err
 	}
 	w.at = r.positions

@@ -56,7 +56,7 @@ func TestANewTopicIsNotLookedForInTheBackup(t *testing.T) {
 	w.root = "C"
 	for epoch, looks := range []bool{false, true} {
 		lists = 0
-		all := []led{{p: new(partition.Partition), Span: partition.Span{Epoch: kafkaproto.LeaderEpoch(epoch), High: 5}}}
+		all := []led{{p: new(partition.Partition), Span: partition.Span{Epoch: kafkaproto.LeaderEpoch(epoch), Acknowledged: 5}}}
 		if err := w.findPositions(t.Context(), all, 1_000_000_000); err != nil || (lists > 0) != looks {
 			t.Errorf("leader epoch %d: %d requests, %v", epoch, lists, err)
 		}

@@ -223,8 +223,10 @@ tieredStorage:
   enabled: false
 backup:
   enabled: false
-  # A Secret with the encryption key in the key "key". Without it, backups omit credentials.
+  # A Secret with the encryption key in the key "key". A backup needs this or omitCredentials.
   keySecretName: ""
+  # Back up without a key: unencrypted, and without SCRAM users and other credentials.
+  omitCredentials: false
 
 # Created after each installation and upgrade, if missing. Existing topics and ACLs are never changed or deleted.
 #   topics: [{name: orders, partitions: 12, replicationFactor: 3, config: {retention.ms: 86400000}}]

@@ -50,7 +50,7 @@ var commonSettings = []string{
 }
 
 var storeSettings = []string{
-	"remote.log.storage.system.enable=true", "remote.log.storage.url=" + storeURL, "iceberg.warehouse.url=" + warehouseURL, "backup.enable=true",
+	"remote.log.storage.system.enable=true", "remote.log.storage.url=" + storeURL, "iceberg.warehouse.url=" + warehouseURL, "backup.enable=true", "backup.omit.credentials=true",
 	millis("backup.interval.ms", backupInterval), millis("backup.full.interval.ms", period/2), millis("backup.retention.ms", period),
 	millis("remote.log.delete.delay.ms", period/4), millis("remote.log.audit.interval.ms", period), millis("diskless.gc.interval.ms", period/8),
 	millis("iceberg.commit.interval.ms", period/8), millis("iceberg.delete.delay.ms", period/4),

@@ -69,7 +69,7 @@ func works() []work {
 		prepare: withOldFiles(3, (*scene).fillOld), trigger: configure("remote.storage.enable", "true"),
 		observe: fromMetrics("streambus_tier_uploaded_bytes_total", ""),
 	}, {
-		name: "backup", title: "a full backup", cold: true, enable: []string{"backup.enable=true", "backup.interval.ms=5000"},
+		name: "backup", title: "a full backup", cold: true, enable: []string{"backup.enable=true", "backup.omit.credentials=true", "backup.interval.ms=5000"},
 		prepare: withOldFiles(3, (*scene).fillOld), observe: (*scene).bytesRead,
 	}, {
 		// A check skips partitions with one replica, and reads only what is not in the page cache from the disk.

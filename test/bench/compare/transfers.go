@@ -257,7 +257,7 @@ func (r *transferRun) stopNode() {
 
 func (r *transferRun) restartWithBackups(ctx context.Context) error {
 	r.stopNode()
-	return r.node.exec(ctx, r.serve(r.node.place, "--set", "backup.enable=true", "--set", "backup.interval.ms=5000"))
+	return r.node.exec(ctx, r.serve(r.node.place, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "backup.interval.ms=5000"))
 }
 
 // awaitRound waits until the node has finished a round that began after a time.

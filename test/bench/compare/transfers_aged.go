@@ -188,7 +188,7 @@ func (r *transferRun) agedBackup(ctx context.Context) error {
 		r.stopNode()
 		store.reset()
 		retention := agedRetention - time.Duration(i)*time.Hour
-		err := r.node.exec(ctx, r.serve(r.node.place, "--set", "backup.enable=true", "--set", "remote.log.delete.delay.ms=35000",
+		err := r.node.exec(ctx, r.serve(r.node.place, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "remote.log.delete.delay.ms=35000",
 			"--set", fmt.Sprint("backup.retention.ms=", retention.Milliseconds())))
 		if err != nil {
 			return err

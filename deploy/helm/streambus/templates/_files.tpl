@@ -58,6 +58,9 @@ backup.enable=true
 {{- if .Values.backup.keySecretName }}
 backup.key.file=/etc/streambus/backup/key
 {{- end }}
+{{- if .Values.backup.omitCredentials }}
+backup.omit.credentials=true
+{{- end }}
 {{- range $key, $value := .Values.config }}
 {{- if and (eq $key "config.providers") $.Values.sasl.secretName }}
 {{- /* cluster.scram.users needs the chart's provider. */}}

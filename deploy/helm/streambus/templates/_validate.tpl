@@ -58,6 +58,12 @@
 {{- if and (or $v.tieredStorage.enabled $v.backup.enabled) (not (or $v.objectStore.url (hasKey $v.config "remote.log.storage.url"))) }}
 {{- fail "tiered storage and backup need objectStore.url" }}
 {{- end }}
+{{- if and $v.backup.enabled (not (or $v.backup.keySecretName $v.backup.omitCredentials (hasKey $v.config "backup.key.file") (hasKey $v.config "backup.omit.credentials"))) }}
+{{- fail "an unencrypted backup omits SCRAM users and other credentials: set backup.keySecretName, or backup.omitCredentials=true to back up without them" }}
+{{- end }}
+{{- if and $v.backup.keySecretName $v.backup.omitCredentials }}
+{{- fail "backup.omitCredentials is for backups without a key: remove it, or remove backup.keySecretName" }}
+{{- end }}
 {{- if not (or $v.preflight.enabled $v.clusterSecret.secretName) }}
 {{- fail "preflight.enabled=false needs clusterSecret.secretName" }}
 {{- end }}

@@ -47,6 +47,7 @@ func (r *run) startSite(name, dir string) *site {
 		config["remote.log.manager.task.retry.backoff.ms"] = "50"
 		config["remote.log.manager.task.retry.backoff.max.ms"] = "500"
 		config["backup.enable"] = fmt.Sprint(r.backups)
+		config["backup.omit.credentials"] = "true"
 		config["backup.interval.ms"] = fmt.Sprint(backupInterval.Milliseconds())
 		config["backup.full.interval.ms"] = "60000"
 	}
