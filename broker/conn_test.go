@@ -342,6 +342,30 @@ func TestConnectionsAreLimited(t *testing.T) {
 	}
 }
 
+func TestConnectionsAboveTheQuotaOfTheirAddressAreClosed(t *testing.T) {
+	for entity, limited := range map[string]bool{"ip=127.0.0.1": true, "ip=*": true, "ip=10.9.9.9": false} {
+		bubble.Run(t, entity, func(t *testing.T) {
+			b := startServer(t, nil)
+			works := func(c *client) { roundTrip[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3)) }
+			req := kmsg.NewPtrAlterClientQuotasRequest()
+			req.Entries = []kmsg.AlterClientQuotasRequestEntry{alterQuota(entity, "connection_creation_rate", 2, false)}
+			roundTrip[*kmsg.AlterClientQuotasResponse](b.dial(), req)
+			for range 20 { // the credit of ten seconds
+				works(b.dial())
+			}
+			for range 3 {
+				if limited {
+					b.dial().mustBeClosed()
+				} else {
+					works(b.dial())
+				}
+			}
+			advance(time.Second)
+			works(b.dial())
+		})
+	}
+}
+
 func TestOverridesReplaceTheLimitOfAnAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for overrides, welcome := range map[string]bool{"127.0.0.1:1": true, "127.0.0.1:0": false, "10.9.9.9:5": false} {

@@ -4,9 +4,11 @@ package broker
 
 import (
 	"errors"
+	"net/netip"
 
 	"github.com/streambus/streambus/broker/internal/connlimit"
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/security"
 )
 
 // errEvictedForBroker is the close reason of a client connection whose slot was given to a broker.
@@ -21,11 +23,24 @@ func (s *Server) admitLocked(c *conn) (rejection string, evict *conn) {
 	if s.closed || s.draining {
 		return shuttingDown, nil
 	}
+	if !s.connLimiter.WithinQuota(c.limited(), s.creationQuota(c.ip), c.opened) {
+		return "connection_creation_rate", nil
+	}
 	rejection, full := s.connLimiter.Admit(c.limited())
 	if full {
 		evict = s.leastRecentlyUsed(c.listener)
 	}
 	return rejection, evict
+}
+
+// creationQuota returns how many connections an address may open per second, or 0 if it has no quota.
+func (s *Server) creationQuota(ip string) int64 {
+	quotas := s.quorum.Image().Quotas()
+	if !quotas.Any(security.ConnectionCreationRate) {
+		return 0
+	}
+	address, _ := netip.ParseAddr(ip) // any other peer gets the default quota
+	return int64(quotas.ForAddress(address.Unmap()))
 }
 
 // limited describes the connection to the limiter.

@@ -11,11 +11,13 @@
 //   - listener.name.NAME.max.connections applies to one listener, including the inter-broker listener.
 //   - max.connection.creation.rate applies to all listeners together except the inter-broker listener, and also to each
 //     listener, which may override it. Connections above the rate are delayed.
+//   - The quota connection_creation_rate applies to one address. Connections above it are closed, and do not count.
 //   - Connections from the admin API (ServeKnown) are always accepted, so that operators can inspect a broker at its
 //     limit. That API has its own limits. A gateway client counts only on the node to which it has connected.
 package connlimit
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -51,11 +53,14 @@ type Limiter struct {
 	perIP       map[string]int
 	perListener map[string]int
 	rate        Rate // shared by all client listeners
+
+	addressRates map[string]ratelimit.Limiter // of the addresses with a quota
+	pruned       time.Time
 }
 
 // NewLimiter returns a Limiter without listeners. capacity is the number of connections that fit into the memory budget.
 func NewLimiter(c *config.Config, capacity int) *Limiter {
-	return &Limiter{config: c, capacity: capacity, perIP: map[string]int{}, perListener: map[string]int{}}
+	return &Limiter{config: c, capacity: capacity, perIP: map[string]int{}, perListener: map[string]int{}, addressRates: map[string]ratelimit.Limiter{}}
 }
 
 // AddListener records that a listener has started to accept connections.
@@ -149,6 +154,23 @@ func (l *Limiter) Delay(listener string, listenerRate *Rate, now time.Time) time
 		wait = max(wait, l.rate.next(now, limit))
 	}
 	return wait
+}
+
+// WithinQuota counts a new connection against its address's quota of connections per second, unless that would exceed it. 0 means no quota.
+func (l *Limiter) WithinQuota(c Conn, perSecond int64, now time.Time) bool {
+	if perSecond == 0 || c.Exempt || l.isDedicatedInterBroker(c.Listener) {
+		return true
+	}
+	if now.Sub(l.pruned) >= rateBurst { // a limiter with full credit equals the zero value
+		l.pruned = now
+		maps.DeleteFunc(l.addressRates, func(_ string, rate ratelimit.Limiter) bool { return rate.Debt(now) <= -rateBurst })
+	}
+	rate := l.addressRates[c.IP]
+	if rate.Take(now, 1, perSecond, rateBurst) > 0 {
+		return false
+	}
+	l.addressRates[c.IP] = rate
+	return true
 }
 
 // isDedicatedInterBroker reports whether a listener is the inter-broker listener, and clients have a different one.
