@@ -105,6 +105,7 @@ func TestAWSCredentialSources(t *testing.T) {
 		"explicit empty profile":     {id: AWSIdentity{Profile: "default"}, env: container, err: "no credentials"},
 		"CRLF":                       {env: container, credentials: "[default]\r\n" + strings.ReplaceAll(keys, "\n", "\r\n"), key: "static"},
 		"byte order mark":            {env: container, credentials: "\ufeff[default]\n" + keys, err: "without a byte order mark"},
+		"mark and a comment":         {env: container, credentials: "\ufeff[default] # owner: ops\n" + keys, err: "without a byte order mark"},
 		"UTF-16":                     {env: container, credentials: "\xff\xfe" + strings.Join(strings.Split("[default]\n"+keys, ""), "\x00") + "\x00", err: "must be UTF-8"},
 		"CR":                         {env: container, credentials: "# a\r[default]\r" + strings.ReplaceAll(keys, "\n", "\r"), err: "LF or CRLF"},
 		"SSO":                        {profile: sso, key: "sso-dev"},

@@ -61,6 +61,8 @@ func scanAWSFile(variable, base string) (awsFile, error) {
 		switch {
 		case strings.Contains(line, "\r"): // even in a comment, since it hides the lines after it
 			f.malformed = cmp.Or(f.malformed, i+1)
+		case strings.HasPrefix(line, "\ufeff"): // the SDK would take a title for a property
+			f.malformed = cmp.Or(f.malformed, i+1)
 		case line == "" || line[0] == '#' || line[0] == ';':
 		case section != nil:
 			properties = map[string]string{}
