@@ -159,6 +159,19 @@ func TestProduceThatStoresNothingFails(t *testing.T) {
 	})
 }
 
+func TestInterruptedProduceStreamReportsItsStoredRecords(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		u.must("POST /v1/topics", `{"topic":"orders"}`)
+		for path, good := range map[string]string{"/v1/records": `{"value":"v"}`, "/v1/batches": `{"records":[{"value":"v"}]}`} {
+			body := good + "\n" + good + "\n" + `{"valeu":"v"}` + "\n" + good
+			for _, text := range []string{`"INVALID_REQUEST"`, "valeu", `records stored before this error: 2","mayBeStored":true`} {
+				u.expect("POST "+path+"?topic=orders", body, 200, text)
+			}
+		}
+	})
+}
+
 func TestFailedFirstRecordReachesClientThatWaitsForIt(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t, "auto.create.topics.enable=false")

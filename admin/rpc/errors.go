@@ -140,6 +140,9 @@ func detailOf(err error) *v1.Error {
 	if failure, ok := errors.AsType[*delivery.ProduceError](err); ok {
 		detail.MayBeStored = &failure.MayBeStored
 	}
+	if _, ok := errors.AsType[storedRecords](err); ok {
+		detail.MayBeStored = new(true)
+	}
 	return detail
 }
 

@@ -126,7 +126,10 @@ func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), result deliv
 	close(s.ready)
 	sending.Wait()
 	if cause := context.Cause(s.ctx); cause != nil && !errors.Is(cause, ErrInputStopped) {
-		return errors.Join(cause, outcome.err())
+		return outcome.interrupted(cause)
+	}
+	if err != nil && outcome.failed == 0 {
+		return outcome.interrupted(err)
 	}
 	return errors.Join(outcome.err(), err)
 }

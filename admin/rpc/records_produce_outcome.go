@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -42,6 +43,14 @@ func (o *produceOutcome) err() error {
 	return o
 }
 
+// interrupted returns the error of a stream that ended before its input did.
+func (o *produceOutcome) interrupted(cause error) error {
+	if o.failed == 0 && o.stored > 0 {
+		return errors.Join(cause, storedRecords(o.stored))
+	}
+	return errors.Join(cause, o.err())
+}
+
 func (o *produceOutcome) Error() string {
 	reason := strings.TrimPrefix(o.example.Error(), o.example.Code.Message+": ")
 	return fmt.Sprintf("%d of %d records failed; record %d: %s", o.failed, o.stored+o.failed, o.exampleNumber, reason)
@@ -49,4 +58,11 @@ func (o *produceOutcome) Error() string {
 
 func (o *produceOutcome) Unwrap() error {
 	return &delivery.ProduceError{Code: o.example.Code, Message: o.example.Message, MayBeStored: o.inDoubt || o.stored > 0}
+}
+
+// storedRecords counts the records of an interrupted stream, so that its error does not read as if nothing was stored.
+type storedRecords int64
+
+func (n storedRecords) Error() string {
+	return fmt.Sprintf("records stored before this error: %d", int64(n))
 }
