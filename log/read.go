@@ -20,11 +20,12 @@ const largeRead = 256 << 10
 type Cursor struct {
 	log         *Log // the log of entry; after a move between directories, the reader uses another Log
 	next        offset
-	entry       stored.Entry
+	entry       stored.Entry // its Base is next, the lowest valid offset from pos on
 	pos         int64
 	truncations uint32
 	changes     uint32 // Index.ChangeCount before the read
 	valid       bool
+	tailing     bool       // a read has reached the end of the readable records
 	following   []batchEnd // the batches from pos on whose headers are already known
 	ahead       *lookAhead // nil unless the read ended in the index
 }
@@ -231,9 +232,15 @@ func (c *collector) follows(cursor *Cursor) bool {
 		cursor.changes == c.changes && c.changes%2 == 0
 }
 
+// isTailing reports whether the reader has caught up with this log before.
+func (c *collector) isTailing() bool {
+	cursor := c.r.Cursor
+	return cursor != nil && cursor.log == c.l && cursor.tailing
+}
+
 // continues reports whether the read starts inside the entry in which the cursor's last one ended.
 func (c *collector) continues(cursor *Cursor) bool {
-	return c.follows(cursor) && cursor.next > cursor.entry.Base && cursor.next <= cursor.entry.Last && cursor.pos < int64(cursor.entry.Pos)+int64(cursor.entry.Length)
+	return c.follows(cursor) && cursor.next <= cursor.entry.Last && cursor.pos < int64(cursor.entry.Pos)+int64(cursor.entry.Length)
 }
 
 // addEntry adds the requested batches of an entry. pos is the start of the entry, or a later batch if all earlier ones
@@ -316,8 +323,9 @@ func (p *part) walk(e *stored.Entry) error {
 	w := newWalker(f, e)
 	defer w.free()
 	w.large = c.r.MaxBytes >= largeRead
+	w.from = max(w.from, p.next)
 	for more := true; more && p.end < w.end; {
-		b, err := w.header(p.end)
+		b, err := w.nextHeader(p.end)
 		if err != nil {
 			if ce, ok := err.(*CorruptionError); ok {
 				ce.Known, ce.Log = true, c.l.id
@@ -339,7 +347,7 @@ func (c *collector) noteFollowing(w *walker, pos int64) {
 	c.following, c.followingAt = c.r.Cursor.following[:0], filePos{w.ent.File, pos}
 	c.r.Cursor.following = nil // c reuses its memory, so the cursor must not keep it even if this read fails
 	for len(c.following) < maxFollowing && pos < w.end && w.isBuffered(pos) {
-		b, err := w.header(pos)
+		b, err := w.nextHeader(pos)
 		if err != nil {
 			return
 		}
@@ -422,8 +430,9 @@ func (c *collector) remember() {
 	if (c.followingAt != filePos{c.last.File, c.lastEnd}) {
 		c.following = c.following[:0]
 	}
+	c.last.Base = c.out.Next
 	*cursor = Cursor{
 		log: c.l, next: c.out.Next, entry: c.last, pos: c.lastEnd, truncations: c.truncations, changes: c.changes, valid: true,
-		following: c.following, ahead: c.ahead,
+		following: c.following, ahead: c.ahead, tailing: c.isTailing() || c.out.Next >= c.upTo,
 	}
 }

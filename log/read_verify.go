@@ -7,7 +7,7 @@ package log
 // limited to one partition. A failure is reported to the readChecker, which turns it into a hole and so starts the repair.
 //
 // Two kinds of spans cannot have come from the disk, and cost nothing: those in the ring, and those that were written to the page cache
-// within the last two maintenance intervals. The second exemption is only for a reader that follows the log, so not for its first read.
+// within the last two maintenance intervals. The second exemption is only for a reader that has reached the log's end, so not for a replay.
 
 import (
 	"cmp"
@@ -49,12 +49,12 @@ func (s *unverifiedSpan) span() env.Span {
 
 // needsVerification reports whether the read must verify its span that begins at a position.
 func (c *collector) needsVerification(source *spanFile, begin int64) bool {
-	if !c.r.Consumer || source.InMemory() {
+	f := source.owner
+	if !c.r.Consumer || (source.InMemory() && !f.direct.Evicted(begin+1)) {
 		return false
 	}
-	f, cursor := source.owner, c.r.Cursor
 	justWritten := f.direct == nil && f.createdByProcess && format.At(f.id, begin) >= position(f.table.recent.justWritten.Load())
-	return !justWritten || cursor == nil || cursor.log != c.l
+	return !justWritten || !c.isTailing()
 }
 
 // NeedsVerification reports whether VerifyReads has work for the read. It is always false without ReadRequest.Consumer.

@@ -87,3 +87,87 @@ func TestOnlyTailingReadsSkipVerification(t *testing.T) {
 		}
 	})
 }
+
+// A replay of records that were just written is no tailing read.
+func TestReplayIsVerifiedUntilItReachesTheEnd(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		l := mustLog(t, newWorld(t).open(manualWithLargeFiles), topic(1, 0))
+		var cursor Cursor
+		for _, verified := range []bool{true, false} {
+			from := l.Ends().Written
+			for range 3 {
+				mustAppend(t, l, spec{size: 100})
+			}
+			for ; from < l.Ends().Written; from++ {
+				r, err := l.Read(ReadRequest{From: from, UpTo: l.Ends().Written, MaxBytes: 1, MinOneBatch: true, Consumer: true, Cursor: &cursor})
+				must(t, err)
+				if r.NeedsVerification() != verified {
+					t.Errorf("offset %d needs verification: %t", from, !verified)
+				}
+				r.Release()
+			}
+		}
+	})
+}
+
+func TestSpanThatHasPartlyLeftTheRingIsVerified(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { manualWithLargeFiles(o); directIO(o) })
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{n: 1, size: 10_000, text: "partly evicted"})
+		flush(t, e)
+		if consumerRead(t, l, 0, nil).NeedsVerification() {
+			t.Error("a span in the ring needs verification")
+		}
+		e.files.lookup(e.files.recent.newest.Load()).direct.Evict()
+		flip(t, w.mem, "partly evicted", 20)
+		r := consumerRead(t, l, 0, nil)
+		if err := VerifyReads(r)[r]; !errors.Is(err, ErrCorrupt) || !r.Spans[0].File.(*spanFile).InMemory() {
+			t.Error(err)
+		}
+	})
+}
+
+// A read of a part of a frame selects its batches by their offsets. Wrong ones must not make it wait for ever, or skip a batch.
+func TestPartialReadFindsWrongOffsets(t *testing.T) {
+	t.Parallel()
+	const baseEnd, deltaAt = 8, 23
+	for name, c := range map[string]struct {
+		batch offset
+		bit   int64
+	}{
+		"base offset above the log":   {4, 8},
+		"base offset of the next":     {4, 8*baseEnd - 1},
+		"base offset of the previous": {5, 8*baseEnd - 1},
+		"last offset above the log":   {4, 8*deltaAt + 8},
+	} {
+		testwait.Run(t, name, func(t *testing.T) {
+			for _, cursor := range []*Cursor{nil, {}} {
+				d := newFailingDisk(t)
+				batch, err := d.victim.Read(ReadRequest{From: c.batch, UpTo: c.batch + 1, MaxBytes: 1 << 20})
+				must(t, err)
+				maxBytes := batch.Bytes * 3 / 2
+				flipBit(d.world, batch.Spans[0].File.(*spanFile).owner.path, 8*batch.Spans[0].Pos+c.bit)
+				batch.Release()
+
+				for from := offset(0); err == nil; from++ {
+					var r *Read
+					if r, err = d.victim.Read(ReadRequest{From: from, UpTo: 9, MaxBytes: maxBytes, Consumer: true, Cursor: cursor}); err != nil {
+						break
+					}
+					err = VerifyReads(r)[r]
+					r.Release()
+					if err == nil && (from == c.batch || r.Next != from+1) {
+						t.Fatalf("the read from %d has %d bytes, up to %d", from, r.Bytes, r.Next)
+					}
+				}
+				if d.pass(); !errors.Is(err, ErrCorrupt) || d.corruptions.Load() != 1 {
+					t.Errorf("%d reports: %v", d.corruptions.Load(), err)
+				}
+			}
+		})
+	}
+}

@@ -57,12 +57,15 @@ type walker struct {
 	n   int64
 	// large indicates that batches are expected to be longer than the buffer, so each read fetches only one header.
 	large bool
+	// from is the lowest valid offset of a batch that begins at or after checked. See nextHeader.
+	from    offset
+	checked int64
 }
 
 var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
 
 func newWalker(f *file, ent *stored.Entry) walker {
-	return walker{f: f, ent: ent, end: int64(ent.Pos) + int64(ent.Length), buf: walkBuffers.Get().(*[walkBuffer]byte)}
+	return walker{f: f, ent: ent, from: ent.Base, end: int64(ent.Pos) + int64(ent.Length), buf: walkBuffers.Get().(*[walkBuffer]byte)}
 }
 
 func (w *walker) free() { walkBuffers.Put(w.buf) }
@@ -92,6 +95,21 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 		return nil, failedEntry(w.f, w.ent, pos, format.ErrFrameShape)
 	}
 	w.large = batchSize(b) >= walkBuffer
+	return b, nil
+}
+
+// nextHeader is header for a caller that selects batches by their offsets, which no CRC has covered yet. It requires them to ascend
+// within the entry. pos is that of the last call, or of the batch after it.
+func (w *walker) nextHeader(pos int64) (kafkaproto.Batch, error) {
+	b, err := w.header(pos)
+	if err != nil || pos < w.checked {
+		return b, err
+	}
+	if !hasOffsetsIn(b, w.from, w.ent.Last+1) {
+		return nil, failedEntry(w.f, w.ent, pos, errBatchOffsets)
+	}
+	w.from = b.NextOffset()
+	w.checked = pos + batchSize(b)
 	return b, nil
 }
 
