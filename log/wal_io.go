@@ -20,6 +20,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/system/env"
@@ -154,7 +155,13 @@ func (s *ioSelector) avoidDirect(reason string) bool {
 func (s *ioSelector) writeFirst(f *file, h env.File, bufs [][]byte, end int64) error {
 	if s.wantsDirect() {
 		err := s.writeFirstDirect(f, h, bufs)
-		if err == nil || !s.avoidDirect(err.Error()) {
+		switch {
+		case err == nil:
+			return nil
+		case s.avoidDirect(err.Error()):
+		case errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL):
+			return fmt.Errorf("%w; remove log.wal.io=direct", err)
+		default:
 			return err
 		}
 	}

@@ -123,8 +123,8 @@ func TestDirectIsNeverSilentlyBuffered(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, _, err := w.tryOpen(func(o *Options) { o.WALIO, o.Env.FS = WALDirect, noDirectFS{w.fault} })
-		if !errors.Is(err, syscall.EINVAL) {
-			t.Fatalf("got %v, want the file system's error", err)
+		if !errors.Is(err, syscall.EINVAL) || !strings.Contains(err.Error(), "log.wal.io") {
+			t.Fatalf("got %v, want the file system's error and the property", err)
 		}
 		mustLog(t, w.open(nil), topic(1, 0))
 	})
