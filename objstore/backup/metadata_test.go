@@ -63,7 +63,7 @@ func TestOnlyUnencryptedMetadataOmitsCredentials(t *testing.T) {
 		data, err := encodeMetadata(s.image, written)
 		s.check(err)
 		s.bucket.Poke("C"+metadataFolder+timeName(onDay(1)), data)
-		catalog, err := Open(t.Context(), s.store, "C", key.AllowUnencrypted())
+		catalog, err := Open(t.Context(), s.store, Selection{}, key.AllowUnencrypted())
 		s.check(err)
 		if got, err := catalog.Summary(t.Context()); err != nil || len(got.Omissions) != want {
 			t.Errorf("got %q, %v, want %d omissions", got.Omissions, err, want)

@@ -227,7 +227,7 @@ func TestSummaryPassesOverARoundThatLacksRecords(t *testing.T) {
 	overtaken.setKind(kindIncomplete)
 	for _, c := range []struct{ spoiled, newest, omissions int }{{2, 1, 1}, {1, 2, 2}} {
 		s.round("C", c.spoiled, 2, overtaken, roundSummary{oldest: onDay(c.spoiled)}.piece())
-		catalog, err := Open(t.Context(), s.store, "C", nil)
+		catalog, err := Open(t.Context(), s.store, Selection{}, nil)
 		s.check(err)
 		got, err := catalog.Summary(t.Context())
 		if err != nil || !got.Newest.Equal(timeOf(onDay(c.newest))) || len(got.Omissions) != c.omissions {
