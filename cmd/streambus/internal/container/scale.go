@@ -20,8 +20,9 @@ const dnsTimeout = time.Second
 var laterReplica = regexp.MustCompile(`^(.+[-_](?:[2-9]|[1-9]\d+))\.([^.]+)\.$`)
 
 // checkScale rejects a new broker that relies on ZooKeeper to find the other containers of its Compose service. The first container starts.
+// So does a broker whose offsets topic has one replica, because a container_name such as PROJECT-cluster-2 looks like a scaled service too.
 func (t *translation) checkScale() error {
-	if t.layout.DockerDNS == "" || t.get("zookeeper.connect") == "" || t.hasData() {
+	if t.layout.DockerDNS == "" || t.get("zookeeper.connect") == "" || t.get(offsetsFactor) == "1" || t.hasData() {
 		return nil
 	}
 	name := reverseLookup(t.layout.DockerDNS)

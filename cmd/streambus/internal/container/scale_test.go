@@ -41,6 +41,7 @@ func TestScaledComposeService(t *testing.T) {
 		"service kafka-2":   {env: zk, dnsName: "shop-kafka-2-1.shop_default."},
 		"container_name":    {env: zk, dnsName: "my-kafka-2.shop_default."},
 		"named as project":  {env: zk, dnsName: "kafka-2.kafka_default."},
+		"single broker":     {env: zk + " | KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1", dnsName: "kafka-cluster-2.kafka_default."},
 		"with data":         {env: zk, dnsName: second, files: properties{"/var/lib/kafka/data/meta.properties": ""}},
 		"without ZooKeeper": {dnsName: second},
 	})
