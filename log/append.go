@@ -32,7 +32,7 @@ func (l *Log) Append(a Append) (Appended, error) {
 	case usesReserve || a.NoWait:
 	case a.Postponable:
 		var charged bool
-		if delay, charged = e.disk.throttle.take(e.env.Clock, len(a.Data)); !charged {
+		if delay, charged = e.disk.throttle.take(e.env.Clock, len(a.Data)); !charged && len(a.Data) > maxQuietBytes {
 			return Appended{Delay: delay}, ErrThrottled
 		}
 	default:

@@ -417,6 +417,9 @@ func TestPostponableAppendsKeepTheRateWithoutSleeping(t *testing.T) {
 		if !errors.Is(err, ErrThrottled) || appended != 5 || slices.Contains(delays, 0) || time.Since(began) > 0 {
 			t.Errorf("%d appends took %v, with the delays %v, and then: %v", appended, time.Since(began), delays, err)
 		}
+		if r, err := f.kept.Append(Append{Data: spec{n: 1, size: 100}.batch(t), Postponable: true}); err != nil || r.Delay != maxThrottleDelay {
+			t.Errorf("a quiet partition's append has the delay %v: %v", r.Delay, err)
+		}
 	})
 }
 

@@ -17,6 +17,9 @@ const (
 	throttleBurst    = 100 * time.Millisecond
 	// maxThrottleDelay bounds how long an append outlasts the shortage, and keeps a change of leader waiting.
 	maxThrottleDelay = time.Second
+	// maxQuietBytes is the largest Postponable append that is only delayed, never refused. Busy partitions and local producers could
+	// otherwise keep the debt at its limit, and so stop the replication of quiet partitions.
+	maxQuietBytes = 16 << 10
 	// maxThrottledRate is beyond any directory's speed. Above it, appends take no lock here.
 	maxThrottledRate = 2 << 30
 )
