@@ -38,8 +38,8 @@ func (n *Node) runBackups() {
 		Env: n.o.Env, Store: n.stores.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
 		Leads:    func() bool { return n.isActiveController() },
 		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.stores.backupKey,
-		MemoryBytes: n.settings.budget.memory.Backup(),
-		Events:      n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
+		MemoryBytes: n.settings.budget.memory.Backup(), StateDir: n.layout.Metadata.Path,
+		Events: n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 	}
 	if end := quarantineEnd(c, n.quorum.Image()); end.After(o.DeleteFrom) {
 		quarantine := c.Duration("log.quarantine.ms")

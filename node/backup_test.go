@@ -216,6 +216,8 @@ func TestBackupContinuesAfterItsDirectoryWasAbsent(t *testing.T) {
 	b.store, err = objstore.Open("file://"+dir, objstore.Options{Env: env.System(), Attempts: 1})
 	b.check(err)
 	b.options.Store = b.store
+	b.options.Env.FS = env.NewOSFS()
+	b.options.StateDir = t.TempDir()
 	failed := func(error) {}
 	b.options.Events.Failed = func(err error) { failed(err) }
 	awaitFailure := func(want string) {
@@ -242,6 +244,10 @@ func TestBackupContinuesAfterItsDirectoryWasAbsent(t *testing.T) {
 	awaitFailure("check that the directory exists")
 	b.check(os.Mkdir(dir, 0o700))
 	awaitFailure("mount the directory")
+	running := b.writer
+	b.writer = backup.NewWriter(b.options) // as after a reboot
+	awaitFailure("mount the directory")
+	b.writer = running
 	b.check(errors.Join(os.RemoveAll(dir), os.Rename(dir+".away", dir)))
 	if _, size := b.round(); size > full/2 {
 		t.Errorf("the next round has %d bytes, and the full copy had %d", size, full)

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -53,6 +52,9 @@ func (w *Writer) findPositions(ctx context.Context, all []led, at kafkaproto.Tim
 // checkLast forgets all positions if the store has lost part of the last round. Otherwise every later restore point would build on pieces
 // that are not there.
 func (w *Writer) checkLast(ctx context.Context) error {
+	if len(w.written) == 0 {
+		return w.checkMounted(ctx)
+	}
 	err := w.readLast(ctx)
 	if !unreadable(err) {
 		return err
@@ -77,25 +79,6 @@ func (w *Writer) readLast(ctx context.Context) error {
 		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
 		return err
 	})
-}
-
-// checkMounted fails if a directory store has neither the end of the last round nor the backup's marker, like an empty mount point. A round
-// that is written there would be hidden by the next mount, so it must not become the base of later ones.
-func (w *Writer) checkMounted(ctx context.Context) error {
-	if !w.o.Store.IsDirectory() || len(w.written) == 0 {
-		return nil
-	}
-	for _, name := range []string{w.written[len(w.written)-1], clustersFolder + w.root} {
-		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
-		if err == nil || errors.Is(err, objstore.ErrRange) {
-			return nil
-		}
-		if !errors.Is(err, objstore.ErrNotFound) {
-			return err
-		}
-	}
-	return fmt.Errorf("%s lacks the backup: mount the directory or, if it was emptied on purpose, create the file %s%s in it to start a full backup",
-		w.o.Store, clustersFolder, w.root)
 }
 
 func (w *Writer) startOver(cause error) {

@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Options of a Writer. All but Partitions, DeleteFrom, Key, MemoryBytes and Events are required.
+// Options of a Writer. All but Partitions, StateDir, DeleteFrom, Key, MemoryBytes and Events are required.
 type Options struct {
 	Env        env.Env
 	Store      *objstore.Store
@@ -33,6 +33,7 @@ type Options struct {
 	DeleteFrom time.Time     // no round is deleted earlier
 	Key        *Key
 	Events     Events
+	StateDir   string // a local directory, in which the writer notes its directory store; see checkMounted
 	// MemoryBytes limits the chunks in memory, 256 MiB if 0. With less, they are smaller.
 	MemoryBytes int64
 }
@@ -61,6 +62,7 @@ type Writer struct {
 	trustedFrom kafkaproto.Timestamp // earlier rounds are not continued
 	written     []string             // chunks of the last round
 	at          map[kafkaproto.TopicPartition]position
+	noted       bool                 // StateDir names the store and the root
 	known       bool                 // the cluster's marker is there
 	last        kafkaproto.Timestamp // the last whole round, 0: none
 	lastHash    tableHash            // of its last chunk
@@ -256,6 +258,7 @@ func (w *Writer) round(ctx context.Context, due time.Time) error {
 	w.lastHash = r.hash
 	w.lastBytes = r.bytes
 	w.written = r.names
+	w.noteStore()
 	w.progress.sweepStart.Store(&sweepStart{root: w.root, steps: w.steps, newest: at, first: w.first})
 	w.startAudit(ctx)
 	if r.failures != nil {
