@@ -58,7 +58,7 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 			results[i].Err = d.cancelReassignment(t, t.Partitions[r.Partition])
 		} else {
 			results[i].Err = d.reassign(t, t.Partitions[r.Partition], r.Replicas, c.KeepFactor)
-			if results[i].Err == nil && len(r.Replicas) != len(t.Partitions[r.Partition].Targets()) && growingField.get(d.img, t.ID.String()) {
+			if results[i].Err == nil && choosesFactor(t.Partitions[r.Partition], r.Replicas) && growingField.get(d.img, t.ID.String()) {
 				resized = append(resized, t.ID.String())
 			}
 		}
@@ -71,6 +71,11 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 		d.emit(growingField.remove(topic))
 	}
 	return results, nil
+}
+
+// choosesFactor reports whether a reassignment changes the number of replicas or confirms the current ones, instead of moving one.
+func choosesFactor(p *Partition, to []int32) bool {
+	return len(to) != len(p.Targets()) || !p.Moving() && slices.Equal(to, p.Replicas)
 }
 
 // Moving reports whether a reassignment is in progress.

@@ -39,6 +39,12 @@ func TestThreeNodesKeepThreeCopies(t *testing.T) {
 			if got := createWithDescribedFactor(t, first, "explicit"); got != 1 {
 				t.Errorf("a single node describes the factor %d", got)
 			}
+			produce(t, client(t, first), "confirmed", "one")
+			var same kadm.AlterPartitionAssignmentsReq
+			same.Assign("confirmed", 0, []int32{1})
+			if _, err := kadm.NewClient(client(t, first)).AlterPartitionAssignments(t.Context(), same); err != nil {
+				t.Fatal(err)
+			}
 			join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
 			second, third := startNode(t, env.NewMem(), "node.id=2", setting, join), startNode(t, env.NewMem(), "node.id=3", setting, join)
 			await(t, "the replicas of the early topic", []*Node{first, second}, func(img *controller.Image) bool {
@@ -48,7 +54,7 @@ func TestThreeNodesKeepThreeCopies(t *testing.T) {
 			stopNode(t, third)
 			produce(t, client(t, second), "automatic", "one")
 			createWithDescribedFactor(t, second, "described")
-			for topic, want := range map[string]int{"early": want, "explicit": 1, "automatic": want, "described": want} {
+			for topic, want := range map[string]int{"early": want, "explicit": 1, "confirmed": 1, "automatic": want, "described": want} {
 				await(t, topic, []*Node{second}, func(img *controller.Image) bool { return partitionOf(img, topic) != nil })
 				if got := partitionOf(second.quorum.Image(), topic).Replicas; len(got) != want {
 					t.Errorf("%s has the replicas %v, want %d", topic, got, want)

@@ -50,6 +50,8 @@ type AlteredTopicAndReplicas struct {
 	ReplicationFactor       int      `json:"replicationFactor,omitempty"` // 0: unchanged
 	ReplicationFactorBefore int      `json:"replicationFactorBefore,omitempty"`
 	Moves                   MoveList `json:"moves,omitempty"`
+
+	firstReplicas []int32 // of partition 0, before the change
 }
 
 // WriteTable prints a sentence, and one line for each change.
@@ -130,7 +132,8 @@ func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplica
 	}
 	if err == nil && o.ReplicationFactor > 0 {
 		a.ReplicationFactor = o.ReplicationFactor
-		a.ReplicationFactorBefore = len(details[o.Name].Partitions[0].Replicas)
+		a.firstReplicas = details[o.Name].Partitions[0].Replicas
+		a.ReplicationFactorBefore = len(a.firstReplicas)
 		a.Moves, err = planReplicationFactor(short, client, o.Name, o.ReplicationFactor)
 	}
 	if err != nil {
@@ -159,10 +162,15 @@ func (o *AlterTopicAndReplicasOptions) execute(ctx context.Context, client *kgo.
 	if err := run.run(ctx); err != nil {
 		return failed(err)
 	}
-	done.ReplicationFactor = plan.ReplicationFactor
-	done.ReplicationFactorBefore = plan.ReplicationFactorBefore
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
+	if plan.ReplicationFactor > 0 && len(plan.Moves) == 0 {
+		if err := confirmReplicas(ctx, client, o.Name, plan.firstReplicas); err != nil {
+			return failed(err)
+		}
+	}
+	done.ReplicationFactor = plan.ReplicationFactor
+	done.ReplicationFactorBefore = plan.ReplicationFactorBefore
 	if o.Partitions > 0 {
 		if err := o.addPartitions(ctx, client, t, false); err != nil {
 			return failed(err)

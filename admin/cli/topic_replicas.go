@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -33,4 +34,12 @@ func planReplicationFactor(ctx context.Context, client *kgo.Client, topic string
 		}
 	}
 	return list, nil
+}
+
+// confirmReplicas assigns partition 0 the replicas that it has. That keeps a topic that was created without a replication factor from growing.
+func confirmReplicas(ctx context.Context, client *kgo.Client, topic string, replicas []int32) error {
+	var req kadm.AlterPartitionAssignmentsReq
+	req.Assign(topic, 0, replicas)
+	responses, err := kadm.NewClient(client).AlterPartitionAssignments(ctx, req)
+	return errors.Join(err, responses.Error())
 }
