@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -58,7 +59,7 @@ func TestHeadersSharePacketsWithSendfileSpan(t *testing.T) {
 // packetsIn returns how many packets with data have arrived on a connection.
 func packetsIn(t *testing.T, nc net.Conn) (packets uint32) {
 	t.Helper()
-	raw, err := nc.(*net.TCPConn).SyscallConn()
+	raw, err := nc.(syscall.Conn).SyscallConn()
 	must(t, err)
 	must(t, raw.Control(func(socket uintptr) {
 		var info *unix.TCPInfo

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/rawcall"
 )
 
 // network is the env.Net of one process. It listens on the node's reserved ports and tracks every socket, so that Kill can close them all.
@@ -17,11 +18,11 @@ type network struct {
 	mu        sync.Mutex
 	closed    bool
 	listeners []io.Closer
-	conns     map[*net.TCPConn]struct{}
+	conns     map[*rawcall.Conn]struct{}
 }
 
 func newNetwork(ports []*port) *network {
-	return &network{ports: ports, conns: map[*net.TCPConn]struct{}{}}
+	return &network{ports: ports, conns: map[*rawcall.Conn]struct{}{}}
 }
 
 func (n *network) Listen(protocol, address string) (net.Listener, error) {
@@ -67,7 +68,7 @@ func (n *network) track(c net.Conn, err error) (net.Conn, error) {
 		_ = c.Close()
 		return nil, net.ErrClosed
 	}
-	tcp := c.(*net.TCPConn)
+	tcp := c.(*rawcall.Conn)
 	n.conns[tcp] = struct{}{}
 	return &trackedConn{tcp, n}, nil
 }
@@ -112,14 +113,14 @@ func (l trackedListener) Accept() (net.Conn, error) { return l.network.track(l.L
 
 // trackedConn embeds the concrete type so that sendfile and writev remain available.
 type trackedConn struct {
-	*net.TCPConn
+	*rawcall.Conn
 	network *network
 }
 
 func (c *trackedConn) Close() error {
-	err := c.TCPConn.Close()
+	err := c.Conn.Close()
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
-	delete(c.network.conns, c.TCPConn)
+	delete(c.network.conns, c.Conn)
 	return err
 }

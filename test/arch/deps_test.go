@@ -43,7 +43,7 @@ var modules = map[string]struct {
 	"golang.org/x/sync/semaphore":             {[]string{"objstore"}, "limits on the bytes of concurrent transfers, and on the calls of a directory store"},
 	"golang.org/x/sync/singleflight":          {[]string{"node/internal/multiplex"}, "one dial for all who wait"},
 	"golang.org/x/sync/errgroup":              {nil, "fan-outs with a limit on concurrency"},
-	"golang.org/x/sys":                        {[]string{"internal/system/env", "internal/system/resources", "internal/network/socket", "broker", "test/bench/compare", "test/bench/availability", "test/bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
+	"golang.org/x/sys":                        {[]string{"internal/system/env", "internal/system/rawcall", "internal/system/resources", "internal/network/socket", "broker", "test/bench/compare", "test/bench/availability", "test/bench/internal"}, "pwritev, fallocate, sendfile, CPU clocks, seccomp"},
 	"golang.org/x/net":                        {[]string{"node", "cmd"}, "limits the connections of the admin port during the start; encodes a DNS query that bypasses /etc/hosts"},
 	"golang.org/x/text":                       {[]string{"internal/text/textfile", "internal/config"}, "UTF-16, UTF-32 and Latin-1"},
 	"golang.org/x/term":                       {[]string{"admin/cli", "cmd/streambus"}, "terminal detection and password prompts"},

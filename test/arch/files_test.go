@@ -14,6 +14,7 @@ import (
 // directFileAccess lists the folders and files that may call the operating system, with the reason.
 var directFileAccess = map[string]string{
 	"internal/system/env":          "it implements env.FS",
+	"internal/system/rawcall":      "env.FS makes its syncs and direct writes through it",
 	"admin/cli":                    "client commands read and write the user's files",
 	"cmd":                          "the process reads its configuration before it has an Env",
 	"admin/bench":                  "not part of the server",

@@ -24,6 +24,7 @@ func (osFS) OpenDirect(name string) (File, error) {
 		return nil, errors.Join(&os.PathError{Op: "open", Path: name, Err: err}, f.Close())
 	}
 	f.(*osFile).oldSize = math.MaxInt64 // writes allocate no page cache, so they need not be split
+	f.(*osFile).direct = true
 	return f, nil
 }
 

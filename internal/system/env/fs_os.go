@@ -115,6 +115,7 @@ func (osFS) Usage(dir string) (free, total uint64, err error) { return diskUsage
 type osFile struct {
 	f       *os.File
 	oldSize int64 // the size when OpenReadWrite opened it, else 0
+	direct  bool  // opened by OpenDirect
 	closed  atomic.Bool
 }
 
@@ -136,7 +137,7 @@ func (f *osFile) Name() string { return f.f.Name() }
 func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
 
 func (f *osFile) WriteVAt(bufs [][]byte, off int64) (int, error) {
-	return writeVAt(f.f, bufs, off, f.oldSize)
+	return writeVAt(f.f, bufs, off, f.oldSize, f.direct)
 }
 
 func (f *osFile) SyncData() error { return syncData(f.f) }

@@ -2,6 +2,7 @@ package env
 
 import (
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -61,7 +62,7 @@ func plainly(t *testing.T) net.Conn {
 }
 
 func congestionOf(t *testing.T, c net.Conn) (name string) {
-	raw, err := c.(*net.TCPConn).SyscallConn()
+	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/streambus/streambus/internal/system/rawcall"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 )
 
 // writeVAt writes bufs at off. oldSize is the size that the file had when it was opened to be written over.
-func writeVAt(f *os.File, bufs [][]byte, off, oldSize int64) (n int, err error) {
+func writeVAt(f *os.File, bufs [][]byte, off, oldSize int64, direct bool) (n int, err error) {
 	maxBytes := maxPiece
 	if off+lengths(bufs) <= oldSize {
 		maxBytes = math.MaxInt
@@ -28,7 +30,7 @@ func writeVAt(f *os.File, bufs [][]byte, off, oldSize int64) (n int, err error) 
 	fd := int(f.Fd())
 	for len(bufs) > 0 {
 		part, want := piece(bufs, maxBytes)
-		m, err := pwritev(fd, part, off+int64(n))
+		m, err := pwritev(fd, part, off+int64(n), direct)
 		n += m
 		if err != nil {
 			return n, &os.PathError{Op: "pwritev", Path: f.Name(), Err: err}
@@ -65,9 +67,13 @@ func piece(bufs [][]byte, maxBytes int) (part [][]byte, bytes int) {
 	return part, bytes
 }
 
-func pwritev(fd int, bufs [][]byte, off int64) (int, error) {
+func pwritev(fd int, bufs [][]byte, off int64, direct bool) (n int, err error) {
 	for {
-		n, err := unix.Pwritev(fd, bufs, off)
+		if direct {
+			n, err = rawcall.PwritevDirect(fd, bufs, off)
+		} else {
+			n, err = unix.Pwritev(fd, bufs, off)
+		}
 		if err != unix.EINTR {
 			return max(n, 0), err
 		}
@@ -90,7 +96,7 @@ func skip(bufs [][]byte, n int) [][]byte {
 
 func syncData(f *os.File) error {
 	for {
-		err := unix.Fdatasync(int(f.Fd()))
+		err := rawcall.Fdatasync(int(f.Fd()))
 		if err == nil {
 			return nil
 		}

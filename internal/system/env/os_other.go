@@ -11,7 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-func writeVAt(f *os.File, bufs [][]byte, off, _ int64) (int, error) { return writeEach(f, bufs, off) }
+func writeVAt(f *os.File, bufs [][]byte, off, _ int64, _ bool) (int, error) {
+	return writeEach(f, bufs, off)
+}
 
 func syncData(f *os.File) error { return f.Sync() }
 

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"net"
 	"time"
+
+	"github.com/streambus/streambus/internal/system/rawcall"
 )
 
 // System returns the environment of the machine: its clock, random numbers, files and network.
@@ -50,10 +52,15 @@ type systemNet struct{}
 
 func (systemNet) Listen(network, address string) (net.Listener, error) {
 	c := net.ListenConfig{Control: unpaced}
-	return c.Listen(context.Background(), network, address)
+	l, err := c.Listen(context.Background(), network, address)
+	if err != nil {
+		return nil, err
+	}
+	return rawcall.WrapListener(l), nil
 }
 
 func (systemNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
 	d := net.Dialer{Timeout: timeout, Control: unpaced}
-	return d.Dial(network, address)
+	c, err := d.Dial(network, address)
+	return rawcall.Wrap(c), err
 }

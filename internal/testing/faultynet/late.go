@@ -4,7 +4,6 @@ package faultynet
 
 import (
 	"bytes"
-	"net"
 	"slices"
 	"time"
 )
@@ -62,7 +61,7 @@ func (l *LateRequests) Await(timeout time.Duration, patterns ...[]byte) bool {
 // ResetSenders makes the senders give up their requests. The receivers notice nothing.
 func (l *LateRequests) ResetSenders() {
 	for _, c := range l.held {
-		if tcp, ok := c.dialer.Conn.(*net.TCPConn); ok {
+		if tcp, ok := c.dialer.Conn.(interface{ SetLinger(int) error }); ok {
 			_ = tcp.SetLinger(0) // it may be closed already
 		}
 		_ = c.dialer.Close()
