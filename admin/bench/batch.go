@@ -72,6 +72,16 @@ func encodeRecords(n, size int) []byte {
 	return all
 }
 
+// distinctValues returns a source of values that do not repeat within a batch, so that a broker cannot compress them either.
+func distinctValues(size int) (next func() []byte) {
+	const period = 1 << 20
+	letters, at := encodeRecords(1, period+size), 0
+	return func() []byte {
+		at = (at + size) % period
+		return letters[at:][:size:size]
+	}
+}
+
 func appendRecord(dst []byte, offsetDelta int, value []byte) []byte {
 	head := make([]byte, 2, 32) // attributes and timestamp delta
 	head = binary.AppendVarint(head, int64(offsetDelta))

@@ -95,8 +95,8 @@ func ProduceByClient(ctx context.Context, o ClientOptions) (*Result, error) {
 			}
 			count(1)
 		}
-		for value := make([]byte, o.RecordSize); ctx.Err() == nil; {
-			client.Produce(ctx, &kgo.Record{Value: value}, answered)
+		for next := distinctValues(o.RecordSize); ctx.Err() == nil; {
+			client.Produce(ctx, &kgo.Record{Value: next()}, answered)
 		}
 		return context.Cause(ctx)
 	})

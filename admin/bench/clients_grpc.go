@@ -29,8 +29,9 @@ func ProduceByGRPC(ctx context.Context, o ClientOptions) (*Result, error) {
 			return err
 		}
 		batch := &v1.Batch{Topic: o.Topic}
+		next := distinctValues(o.RecordSize)
 		for range o.Records {
-			batch.Records = append(batch.Records, &v1.BatchRecord{Value: make([]byte, o.RecordSize)})
+			batch.Records = append(batch.Records, &v1.BatchRecord{Value: next()})
 		}
 		go func() {
 			for stream.Send(batch) == nil { // Receive says why the stream has ended
