@@ -14,7 +14,7 @@ import (
 //	12 leader epoch     int32  | the prefix, which the broker stamps
 //	16 magic            int8   |
 //	17 crc              uint32 / CRC32C of all that follows
-//	21 attributes       int16    bits 0-2 codec, 3 timestamp type, 4 transactional, 5 control, 6 delete horizon
+//	21 attributes       int16    bits 0-2 codec, 3 timestamp type, 4 transactional, 5 control, 6 delete horizon, 15 packed (batch_pack.go)
 //	23 last delta       int32
 //	27 base timestamp   int64    the delete horizon if bit 6 is set
 //	35 max timestamp    int64

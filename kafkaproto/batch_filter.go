@@ -42,7 +42,7 @@ func (b Batch) AppendFiltered(dst []byte, keep []bool, horizon Timestamp) ([]byt
 		if f.count == 0 {
 			return errRecordCount
 		}
-		dst, err = Compress(b.Codec(), append(dst, b[:BatchHeaderLen]...), f.records)
+		dst, err = Compress(b.ProducedCodec(), append(dst, b[:BatchHeaderLen]...), f.records)
 		return err
 	}
 	err := it.run()
@@ -56,7 +56,13 @@ func (b Batch) AppendFiltered(dst []byte, keep []bool, horizon Timestamp) ([]byt
 	if b.TimestampType() == LogAppendTime {
 		f.max = b.MaxTimestamp()
 	}
+	if b.IsPacked() {
+		next.setUncompressed()
+	}
 	next.finishFiltered(f.base, f.max, f.count)
+	if b.IsPacked() {
+		dst = repack(dst, start)
+	}
 	return dst, nil
 }
 
@@ -66,7 +72,8 @@ func (b Batch) AppendEmptied(dst []byte) []byte {
 	start := len(dst)
 	dst = append(dst, b[:BatchHeaderLen]...)
 	next := Batch(dst[start:])
-	next[22] &^= attrDeleteHorizon | attrCodecMask
+	next[22] &^= attrDeleteHorizon
+	next.setUncompressed()
 	next.finishFiltered(NoTimestamp, b.MaxTimestamp(), 0)
 	return dst
 }

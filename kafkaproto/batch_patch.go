@@ -11,7 +11,7 @@ func (b Batch) Patched(patch func(Record)) (Batch, error) {
 		if out, err = Decompress(b.Codec(), out[:BatchHeaderLen], b.RecordBytes(), MaxDecompressed); err != nil {
 			return nil, ErrInvalidRecord.With("%w: %w", errUnpack, err)
 		}
-		out[22] &^= attrCodecMask
+		out.setUncompressed()
 	}
 	err := RecordsWithoutHeaders(out, func(r Record) error {
 		patch(r)
