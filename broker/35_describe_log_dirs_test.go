@@ -29,7 +29,7 @@ func dirsRequest(version int16, topics ...string) *kmsg.DescribeLogDirsRequest {
 func TestDescribeLogDirsReportsReplicaSizes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := startBroker(t, withConfig("log.dirs=data"))
-		b.createTopic("big", 2)
+		b.createTopic("big", 2, "packing.enable=false")
 		b.createTopic("small", 1)
 		c := b.dial()
 		c.mustProduce("big", 1, strings.Repeat("x", 10_000))
@@ -110,7 +110,7 @@ func TestDescribeLogDirsReportsFailedDirectory(t *testing.T) {
 func TestDescribeLogDirsReportsDirectorySize(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := startBroker(t)
-		b.createTopic("t", 2)
+		b.createTopic("t", 2, "packing.enable=false")
 		c := b.dial()
 		c.mustProduce("t", 0, strings.Repeat("x", 10_000))
 		c.mustProduce("t", 1, strings.Repeat("x", 5_000))

@@ -14,7 +14,7 @@ type fetchBudget struct {
 	fairSpans int // the share of one partition
 
 	bytes     int
-	copied    int // the part of bytes that is from diskless topics, and so in memory
+	copied    int // the part of bytes that is from diskless topics or packed, and so in memory
 	spans     int
 	available int // bytes that count towards min.bytes
 	limited   int // reads that stopped at a limit on spans or open files

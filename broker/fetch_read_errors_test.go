@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -21,13 +22,14 @@ func TestTruncatedFileFailsOnlyItsPartitionOfAFetch(t *testing.T) {
 		tailing, reconnects bool // a tailing consumer's read is not verified, and so fails only while it is sent
 	}{
 		"verified":        {12, 1 << 10, false, false},
+		"packed":          {12, 200 << 10, true, false},
 		"sendfile":        {12, 200 << 10, true, true},
 		"buffered":        {12, 1 << 10, true, true},
 		"down-conversion": {3, 1 << 10, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := startBroker(t, onDisk(), func(s *brokerSetup) { s.maintenance = time.Hour })
-			b.createTopic("t", 2)
+			b.createTopic("t", 2, fmt.Sprint("packing.enable=", name == "packed"))
 			cl := b.dial()
 			cl.mustProduce("t", 0, "intact")
 			cl.mustProduce("t", 1, strings.Repeat("x", c.bytes))

@@ -55,11 +55,12 @@ func (f *fetch) respondError(err error) {
 func (f *fetch) respond(mayBlock bool) {
 	f.noteTopics()
 	f.notePositions()
+	f.verifyReads()
+	f.unpackReads()
 	bytes := f.bytesRead()
 	if f.throttled(bytes) {
 		return
 	}
-	f.verifyReads()
 	f.r.bulk = bytes >= bulkBytes
 	b := newFetchBuilder(f)
 	for p := f.session.first; p != nil; {
@@ -121,6 +122,33 @@ func (f *fetch) verifyReads() {
 			p.result = failedRead(err)
 		}
 	}
+}
+
+// unpackReads restores the producers' batches in a consumer's reads. Their sizes were estimates so far, so it applies the limits again.
+func (f *fetch) unpackReads() {
+	pool := f.r.responsePool()
+	bytes, held, unpacked := 0, 0, false
+	for p := f.session.first; p != nil; p = p.next {
+		r := &p.result
+		if r.NeedsUnpack() {
+			limit := min(p.maxBytes, f.maxBytes-bytes, pool.recordAllowance()-held)
+			n, err := r.Unpack(limit, bytes == 0)
+			if err != nil {
+				p.result = failedRead(err)
+			}
+			pool.charge(n) // so that concurrent fetches see it; the response is charged when it is queued
+			held += n
+			unpacked = true
+		}
+		if r.Read == nil || r.Read.Bytes == 0 {
+			continue
+		}
+		if unpacked && bytes > 0 && bytes+r.RecordBytes() > f.maxBytes {
+			r.Discard()
+		}
+		bytes += r.RecordBytes()
+	}
+	pool.release(held)
 }
 
 // bulkBytes is the response size from which sendfile is used for smaller spans too. Consumers that keep up usually get

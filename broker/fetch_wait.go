@@ -309,7 +309,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch, SkipLost: true,
 		ReplicaID: f.replica, Session: f.session.followerSession, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: budget.partitionSpans(), Deferrable: f.replica < 0,
-		Overbooked: budget.overbooked(),
+		Overbooked: budget.overbooked(), MaxUnpackedBytes: max(budget.pool.recordAllowance()-budget.copied, 1),
 	})
 	p.gotCorrupt = false
 	if f.replica < 0 && p.result.Err != nil {
@@ -326,7 +326,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	if p.result.Read.Limited && p.result.Read.Bytes == 0 {
 		f.s.memory.responses.filesNeeded.Store(true)
 	}
-	if copies {
+	if copies || p.result.NeedsUnpack() {
 		budget.copied += p.result.RecordBytes()
 	}
 	budget.add(&p.result, maxBytes)

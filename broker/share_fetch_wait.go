@@ -183,7 +183,7 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		}
 		wanted := leader.Wanted{
 			Member: f.session.member, MaxBytes: f.maxBytes - bytes, OneBatch: bytes == 0, Records: records, Exact: f.exact, Size: f.batchSize, Waiter: f.waiter,
-			Overbooked: postponed, Combined: bytes > 0,
+			Overbooked: postponed, Combined: bytes > 0, MaxUnpackedBytes: max(f.r.responsePool().recordAllowance()-bytes, 1),
 		}
 		if parts[i].HasReferences() {
 			wanted.MaxBytes = min(wanted.MaxBytes, max(f.r.responsePool().recordAllowance()-copied, 0))

@@ -75,7 +75,7 @@ func packetsIn(t *testing.T, nc net.Conn) (packets uint32) {
 func TestBulkResponseLendsFilesOfSmallSpans(t *testing.T) {
 	const maxBytes = 2 * bulkBytes
 	b := startBroker(t, onDisk(), withConfig("log.flush.policy=never"))
-	b.createTopic("t", 1)
+	b.createTopic("t", 1, "packing.enable=false")
 	c := b.dial()
 	for range 2 * bulkBytes / bulkSendfileBytes {
 		c.mustProduce("t", 0, strings.Repeat("x", bulkSendfileBytes))

@@ -310,7 +310,7 @@ func TestBrokerFetchMaxBytes(t *testing.T) {
 	b := startBroker(t)
 	createTopic(t, b, "huge", 2)
 	w := openWire(t, b.addr)
-	batch := recordBatch(make([]byte, 1_000_000))
+	batch := recordBatch(randomBytes(1_000_000))
 	for i := range int32(80) {
 		w.mustProduce(t, "huge", i%2, batch)
 	}

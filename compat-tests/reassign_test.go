@@ -3,7 +3,9 @@ package compat
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -101,7 +103,9 @@ func startNumbers(t *testing.T, sys system, topic string, partitions int) *numbe
 }
 
 func numberedOf(partition, n int) []byte {
-	return append(fmt.Appendf(nil, "%d/%d ", partition, n), bytes.Repeat([]byte("x"), 200)...)
+	filler := make([]byte, 200) // incompressible, because throttles count stored bytes
+	_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, partition, n))).Read(filler)
+	return append(fmt.Appendf(nil, "%d/%d ", partition, n), filler...)
 }
 
 // atLeast waits until each partition has so many numbers.

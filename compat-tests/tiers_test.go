@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -25,7 +26,7 @@ func TestConsumersReadTieredRecords(t *testing.T) {
 	}, scenarioFlags...)...)
 	const topic, partitions, size = "old", 2, 1000
 	createTopic(t, sys, topic, partitions, "remote.storage.enable", "true", "segment.bytes", "1048576", "local.retention.bytes", "1", "retention.bytes", "-1")
-	records := 10_000
+	records := 20_000
 	if full {
 		records = 1_000_000
 	}
@@ -76,7 +77,7 @@ func TestTieredReadsHideAbortedRecords(t *testing.T) {
 		}
 		commit := i%3 != 0
 		for n := range 100 {
-			value := fmt.Sprintf("%d of transaction %d, committed %v %0900d", n, i, commit, 0)
+			value := fmt.Sprintf("%d of transaction %d, committed %v %x", n, i, commit, randomBytes(450))
 			if commit {
 				want = append(want, value)
 			}
@@ -114,6 +115,7 @@ func writeLines(t *testing.T, sys system, topic string, partitions, records, siz
 	written := make([][][]byte, partitions)
 	for i := range records {
 		value := bytes.Repeat([]byte("."), size)
+		hex.Encode(value, randomBytes(size*3/10)) // packing saves about a third
 		copy(value, fmt.Sprintf("record %d ", i))
 		p := i % partitions
 		written[p] = append(written[p], value)
@@ -198,7 +200,7 @@ func TestTieringSurvivesKillsAndStoreOutage(t *testing.T) {
 		t.Helper()
 		for range records {
 			p := (len(written[0]) + len(written[1])) % partitions
-			value := fmt.Sprintf("record %d %0900d", len(written[p]), 0)
+			value := fmt.Sprintf("record %d %x", len(written[p]), randomBytes(450))
 			written[p] = append(written[p], value)
 			client.Produce(t.Context(), &kgo.Record{Topic: topic, Partition: int32(p), Value: []byte(value)}, func(_ *kgo.Record, err error) {
 				if err != nil {

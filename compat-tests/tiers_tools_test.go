@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"bytes"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -60,7 +59,7 @@ func TestTieredStorageToolOutputMatchesKafka(t *testing.T) {
 	x.refused(t, tool(alter+"remote.storage.enable=false"), "It is invalid to disable remote storage without deleting remote data.")
 	w := openWire(t, b.addr)
 	for i := range 40 { // ten to a segment
-		if offset := w.mustProduce(t, "tiered", 0, recordBatch(bytes.Repeat([]byte("x"), 100_000))); offset != int64(i) {
+		if offset := w.mustProduce(t, "tiered", 0, recordBatch(randomBytes(100_000))); offset != int64(i) {
 			t.Fatalf("record %d is at offset %d", i, offset)
 		}
 	}

@@ -40,7 +40,7 @@ var releases = []earlierRelease{
 }
 
 // newestLevel is this release's highest streambus.version.
-const newestLevel = 8
+const newestLevel = 9
 
 func lastRelease() earlierRelease { return releases[len(releases)-1] }
 

@@ -17,6 +17,9 @@ const DeliveryDelayLevel = 5
 // effect. An earlier controller would elect a replica that has lost its unsynced records.
 const FlushPolicyLevel = 8
 
+// PackingLevel is the first level at which leaders pack batches. An earlier release would send them to consumers as they are stored.
+const PackingLevel = 9
+
 // configLevels has the first level of streambus.version at which every release accepts a dynamic config. After a rollback, an earlier
 // release would ignore the config, and might reject all other changes of its resource, or replace all configs of a topic with the defaults.
 //
@@ -43,6 +46,7 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"ssl.client.ca.certificates":                       7,
 		"ssl.client.ca.user.NAME":                          7,
 		"log.flush.policy":                                 FlushPolicyLevel,
+		"log.packing.enable":                               PackingLevel,
 	},
 	TopicConfig: {
 		"errors.deadletterqueue.group.enable": 3,
@@ -63,6 +67,7 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"iceberg.table.namespace":             6,
 		"message.validation":                  7,
 		"flush.policy":                        FlushPolicyLevel,
+		config.PackingKey:                     PackingLevel,
 	},
 	GroupConfig: {
 		"consumer.assignor.offload.enable":          3,

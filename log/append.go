@@ -280,6 +280,9 @@ func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 		it.maxTime = max(it.maxTime, int64(b.MaxTimestamp()))
 		it.batches++
 		next = b.NextOffset()
+		if b.IsPacked() {
+			l.notePacked(next)
+		}
 	}
 	for i := range items {
 		if items[i].maxTime < 0 {

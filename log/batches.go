@@ -37,7 +37,7 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 				yield(nil, err)
 				return
 			}
-			data, err = read.verifiedPrefix(data[:0], next)
+			data, err = read.CopyVerified(data[:0], next)
 			next = read.Next
 			read.Release()
 			for b := range kafkaproto.Batches(data) {
@@ -55,9 +55,9 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 	}
 }
 
-// verifiedPrefix copies the batches of a read that started at from into the empty slice buf. With an error, it returns
+// CopyVerified copies the batches of a read that started at from into the empty slice buf. With an error, it returns
 // the batches before the first corrupt one.
-func (r *Read) verifiedPrefix(buf []byte, from offset) ([]byte, error) {
+func (r *Read) CopyVerified(buf []byte, from kafkaproto.Offset) ([]byte, error) {
 	data, err := r.Append(buf)
 	if err != nil {
 		return buf, err

@@ -53,7 +53,7 @@ type Log struct {
 	changes       changes
 	retentionSkip retentionSkip
 	expiry        expiryState
-	rareState     *rareState // nil for nearly all logs
+	rareState     *rareState // nil for nearly all idle logs
 
 	// If dirtyListID equals syncer.dirtyListID, the log is at dirtyIndex in syncer.logs. The syncer's lock guards both.
 	dirtyListID uint64
@@ -85,6 +85,7 @@ type rareState struct {
 	tiered        *Tiered                                  // nil unless an object store has part of the log; replaced, never modified
 	quarantined   int64                                    // since when, in ms since 1970; 0 if not quarantined
 	quarantinedAt monotime.Instant                         // the same, for the end of the quarantine
+	packedUpTo    offset                                   // no batch from this offset on is known to be packed; see Read.MayBePacked
 	lagBytes      int64                                    // read from recent copies, and not yet counted for a new one; see sorted_cache.go
 }
 

@@ -70,6 +70,7 @@ func (l *Log) read(r *ReadRequest) (*Read, error) {
 		return out, nil
 	}
 	c.out = out
+	out.MayBePacked = c.mayBePacked
 	if err := c.gather(); err != nil {
 		out.Release()
 		if changed := l.beginRead(r, c); changed != nil {
@@ -156,6 +157,7 @@ type collector struct {
 	last           stored.Entry // the entry of the last span
 	lastEnd        int64
 	full           bool
+	mayBePacked    bool
 	following      []batchEnd // the batches from followingAt on whose headers are already known
 	followingAt    filePos
 }
@@ -192,6 +194,10 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,
 		truncations: l.truncations, changes: l.e.index.ChangeCount(), holes: l.rare().holes, remainingBytes: r.MaxBytes,
+		mayBePacked: r.From < l.rare().packedUpTo,
+	}
+	if c.mayBePacked && r.PackedMaxBytes > 0 {
+		c.remainingBytes = r.PackedMaxBytes
 	}
 	return nil
 }
@@ -373,6 +379,7 @@ func (c *collector) add(e *stored.Entry, begin, end int64, next offset) error {
 	}
 	c.out.Spans = append(c.out.Spans, env.Span{File: source, Pos: begin, Len: n})
 	if c.needsVerification(source, begin) {
+		c.out.log = c.l
 		c.out.unverified = append(c.out.unverified, unverifiedSpan{c.out, source, begin, end, e.Base, min(next, e.Last+1)})
 	}
 	c.out.Bytes += n

@@ -62,18 +62,25 @@ func (r *Read) NeedsVerification() bool { return len(r.unverified) > 0 }
 
 // VerifyReads checks the CRCs and offsets of the batches that may have come from the disk, and may wait for the disk. It returns a
 // KAFKA_STORAGE_ERROR for each read that has an invalid or unreadable batch. Reads that share files are cheaper to verify together.
+//
+// A read that is MayBePacked is only loaded into the page cache, because its reader must use CopyVerified anyway.
 func VerifyReads(reads ...*Read) (failed map[*Read]error) {
-	var spans []unverifiedSpan
+	var spans, toCopy []unverifiedSpan
 	for _, r := range reads {
-		spans = append(spans, r.unverified...)
+		if r.MayBePacked {
+			toCopy = append(toCopy, r.unverified...)
+		} else {
+			spans = append(spans, r.unverified...)
+		}
 		r.unverified = nil
+	}
+	for sortSpans(toCopy); len(toCopy) > 0; {
+		toCopy = toCopy[loadSpans(toCopy):]
 	}
 	if len(spans) == 0 {
 		return nil
 	}
-	slices.SortFunc(spans, func(a, b unverifiedSpan) int {
-		return cmp.Compare(format.At(a.source.owner.id, a.begin), format.At(b.source.owner.id, b.begin))
-	})
+	sortSpans(spans)
 	v := spanVerifier{buf: verifyBuffers.Get().(*[verifyBufferBytes]byte)}
 	defer verifyBuffers.Put(v.buf)
 	for i, loaded, joined := 0, 0, 0; i < len(spans); i++ {
@@ -100,6 +107,12 @@ func VerifyReads(reads ...*Read) (failed map[*Read]error) {
 		}
 	}
 	return failed
+}
+
+func sortSpans(spans []unverifiedSpan) {
+	slices.SortFunc(spans, func(a, b unverifiedSpan) int {
+		return cmp.Compare(format.At(a.source.owner.id, a.begin), format.At(b.source.owner.id, b.begin))
+	})
 }
 
 // loadSpans brings the leading spans into the page cache, and returns their number.
@@ -161,6 +174,9 @@ func (v *spanVerifier) verify(s *unverifiedSpan) error {
 			return corrupt(pos, errBatchOffsets)
 		}
 		from = b.NextOffset()
+		if b.IsPacked() && !s.read.MayBePacked {
+			s.read.notePacked()
+		}
 		got, err := v.checksum(pos+kafkaproto.PrefixLen, end)
 		if err != nil {
 			return err
@@ -171,6 +187,19 @@ func (v *spanVerifier) verify(s *unverifiedSpan) error {
 		pos = end
 	}
 	return nil
+}
+
+// notePacked records that the log has packed batches from before the engine was opened.
+func (r *Read) notePacked() {
+	r.MayBePacked = true
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
+	r.log.notePacked(r.log.written)
+}
+
+// notePacked requires l.mu.
+func (l *Log) notePacked(upTo offset) {
+	l.mutableRare().packedUpTo = max(l.rare().packedUpTo, upTo)
 }
 
 func (v *spanVerifier) checksum(pos, end int64) (crc uint32, err error) {

@@ -87,3 +87,12 @@ func ReadOf(spans []env.Span, next kafkaproto.Offset, release func()) *Read {
 	}
 	return r
 }
+
+// ReadOfBytes is ReadOf for batches in memory. release may be nil.
+func ReadOfBytes(batches []byte, next kafkaproto.Offset, release func()) *Read {
+	r := &Read{Bytes: len(batches), Next: next, release: release}
+	if len(batches) > 0 {
+		r.Spans = append(r.span[:0], env.InMemory(batches, 0, len(batches)))
+	}
+	return r
+}

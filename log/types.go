@@ -305,6 +305,8 @@ type ReadRequest struct {
 	// Consumer marks the read of a consumer. If it stops, the engine keeps the log's next records in the page cache for a while. The
 	// caller must use VerifyReads or AppendVerified before it passes the records on.
 	Consumer bool
+	// PackedMaxBytes, unless it is 0, replaces MaxBytes if the read may have packed batches.
+	PackedMaxBytes int
 }
 
 // Read is a part of a log, as spans of files. Their bytes do not change until Release.
@@ -314,7 +316,11 @@ type Read struct {
 	Next  kafkaproto.Offset // where the next read continues; From if nothing was read
 	// Limited reports that the limit on spans or open files ended the read before UpTo.
 	Limited bool
+	// MayBePacked is set if the read may have packed batches (kafkaproto.Batch.IsPacked). For batches from before the engine was
+	// opened, only VerifyReads finds that out.
+	MayBePacked bool
 
+	log        *Log // set with unverified
 	files      []*file
 	pinned     []pinnedSpan
 	unverified []unverifiedSpan

@@ -236,7 +236,7 @@ func TestScrubberRepairsUnreadFiles(t *testing.T) {
 			two := "2"
 			_, err := nodes[1].quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
 				Name: "orders", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{1, 2, 3}}},
-				Configs: map[string]*string{"min.insync.replicas": &two},
+				Configs: map[string]*string{"min.insync.replicas": &two, "packing.enable": new("false")},
 			}}})
 			if err != nil {
 				t.Fatal(err)

@@ -36,7 +36,7 @@ type resumeTest struct {
 
 func newResumeTest(t *testing.T) *resumeTest {
 	z := startAlone(t, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")
-	z.createAlone("orders")
+	z.createAlone("orders", "packing.enable", "false")
 	z.createAlone("tiered", "remote.storage.enable", "true", "local.retention.ms", "1")
 	z.check(z.admin.CommitAllOffsets(t.Context(), "ahead", kadm.Offsets{"orders": {0: {Topic: "orders", At: 1000, LeaderEpoch: -1}}}))
 	plain := client(t, z.nodes[1], kgo.ProducerBatchCompression(kgo.NoCompression()))

@@ -147,7 +147,8 @@ func startTieredPair(t *testing.T) *zones {
 func (z *zones) createTieredPair() {
 	_, err := z.nodes[1].quorum.Submit(z.t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{{
 		Name: "pair", NumPartitions: -1, ReplicationFactor: -1, Assignments: []controller.Assignment{{Brokers: []int32{2, 3}}},
-		Configs: map[string]*string{"remote.storage.enable": new("true"), "min.insync.replicas": new("1"), "internal.segment.bytes": new("25000")},
+		Configs: map[string]*string{"remote.storage.enable": new("true"), "min.insync.replicas": new("1"), "internal.segment.bytes": new("25000"),
+			"packing.enable": new("false")},
 	}}})
 	z.check(err)
 }

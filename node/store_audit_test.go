@@ -77,7 +77,7 @@ func TestAuditReportsALostWALObjectWithoutARead(t *testing.T) {
 
 func TestAuditRepairsOrReportsTieredObjects(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		configs := map[string]string{"diskless.enable": "false", "remote.storage.enable": "True", "internal.segment.bytes": "15000"}
+		configs := map[string]string{"diskless.enable": "false", "remote.storage.enable": "True", "internal.segment.bytes": "15000", "packing.enable": "false"}
 		z := startZones(t, configs, "remote.log.audit.interval.ms=2000")
 		z.produce(z.direct(), 0, 3)
 		time.Sleep(5 * time.Second)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition/replication"
@@ -23,6 +24,8 @@ type pendingAppend struct {
 	deadline   time.Duration     // on the clock of Manager.elapsed
 	records    []byte            // the batches, or their references, while they are valid; see recordRejection
 	release    func()
+	packed     []byte // the pooled buffer of records, if they are packed
+	savedBytes int    // by packing
 	done       func(AppendResult)
 	result     AppendResult
 	times      *AppendTimes // nil unless the append is traced
@@ -82,6 +85,10 @@ func (pd *pendingAppend) releaseRecords() {
 	if pd.release != nil {
 		pd.release()
 		pd.release = nil
+	}
+	if pd.packed != nil {
+		bufferpool.Put(pd.packed)
+		pd.packed = nil
 	}
 }
 

@@ -85,7 +85,7 @@ var emptyResult = AppendResult{
 //
 // An append with acks=all takes these steps:
 //
-//  1. admit decides whether the leader accepts it (admission.go), and validate checks the batches.
+//  1. admit decides whether the leader accepts it (admission.go), validate checks the batches, and pack may compress them.
 //  2. appendToLog passes the batches to the log, which checks sequence numbers, detects duplicates, assigns offsets and
 //     starts the write (log/wal_writer.go). The first batch of a transaction is verified with its coordinator
 //     beforehand (appendVerified).
@@ -129,12 +129,18 @@ func (p *Partition) Append(r AppendRequest) {
 		pd.records = data
 		pd.releaseRecords() // the batches were rebuilt in new memory
 	}
+	if r.Client && !r.Reference {
+		kafkaproto.ClearPackedMarks(data)
+	}
 	if t.diskless || r.Reference {
 		p.appendDiskless(pd, data, r)
 		return
 	}
 	if p.uploads.Load() > 0 { // the topic was diskless until a moment ago, and the batches must keep their order
 		p.manager.diskless.Flush(p.manager.ctx)
+	}
+	if t.packs && r.Client {
+		data = p.pack(pd, data)
 	}
 	p.appendValid(pd, data, &r, now)
 }
@@ -244,7 +250,11 @@ func (p *Partition) appendToLog(pd *pendingAppend, a log.Append) error {
 	pd.nextOffset = appended.Last + 1
 	pd.result.BaseOffset, pd.result.LogAppendTime, pd.result.LogStart = appended.First, appended.LogAppendTime, appended.LogStart
 	if pd.duplicate = appended.Duplicate; !appended.Duplicate {
-		p.topic.Load().traffic.appended(appended.First, pd.nextOffset, size)
+		traffic := p.topic.Load().traffic
+		traffic.appended(appended.First, pd.nextOffset, size+pd.savedBytes)
+		if pd.savedBytes > 0 {
+			traffic.packingSavedBytes.Add(uint64(pd.savedBytes))
+		}
 		if pd.times != nil {
 			pd.times.noteAppended(p, pd.nextOffset)
 		}

@@ -68,11 +68,12 @@ func (m *Manager) apply(next *controller.Image, c controller.Changes) {
 	}
 }
 
-// inheritedSettings returns the dynamic broker configs and the feature on which all topics depend. Only a change of one
+// inheritedSettings returns the dynamic broker configs and the features on which all topics depend. Only a change of one
 // reconfigures all partitions, which delays elections on a large node. A drain or a throttle does not.
 func inheritedSettings(c *config.Config, image *controller.Image) []string {
 	values := []string{
 		image.BackStep(), strconv.FormatBool(image.GoingBack()), strconv.FormatBool(image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel),
+		strconv.FormatBool(canPack(image)),
 	}
 	for _, k := range config.Keys() {
 		if k.Scope == config.TopicScope {
@@ -230,6 +231,7 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 		settings.log.References = true
 	}
 	settings = s.m.referencing.adjust(t.ID, settings)
+	settings.packs = settings.config.Packing && settings.keepCodec && !settings.log.Internal && !settings.registryOwned && canPack(s.next)
 	settings.writesBlocked = s.next.BackStep() != ""
 	settings.goingBack = s.next.GoingBack() && !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost()
 	settings.log.SuspendRetention = settings.goingBack && !settings.log.Tiered // local retention loses no record

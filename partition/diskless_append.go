@@ -114,7 +114,9 @@ func (v Validator) Validate(r AppendRequest) ([]byte, error) {
 		}
 		r.inspector = r.Schemas.Inspector(t.name, t.validation)
 	}
-	return t.validate(&r, kafkaproto.Timestamp(v.clock.Now().UnixMilli()))
+	data, err := t.validate(&r, kafkaproto.Timestamp(v.clock.Now().UnixMilli()))
+	kafkaproto.ClearPackedMarks(data)
+	return data, err
 }
 
 // writePollInterval is how often OldestUploadEpoch checks whether earlier appends have been written.

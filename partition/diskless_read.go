@@ -45,11 +45,14 @@ func (w downloadWaiter) Arrived() {
 func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *ReadResult) (*log.Read, error) {
 	service := p.manager.diskless
 	stored, next, err := diskless.ReadReferences(p.readLog, r)
+	if kafkaproto.HasPacked(stored) { // from before the topic became diskless
+		stored = kafkaproto.AppendAllUnpacked(nil, stored)
+	}
 	switch {
 	case err != nil:
 		return nil, err
 	case !diskless.HasReference(stored):
-		return diskless.ReadOf(stored, next, nil), nil
+		return log.ReadOfBytes(stored, next, nil), nil
 	case service == nil:
 		return nil, errNoDisklessStore
 	}
@@ -61,7 +64,7 @@ func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *Rea
 	}
 	if mode == KeepReferences {
 		res.referencedBytes = size - len(stored)
-		return diskless.ReadOf(stored, next, nil), nil
+		return log.ReadOfBytes(stored, next, nil), nil
 	}
 	var records, unresolved []byte
 	if mode == KeepReadableReferences {
@@ -88,9 +91,9 @@ func (p *Partition) readDiskless(r log.ReadRequest, mode ReferenceMode, res *Rea
 	}
 	if mode == KeepReadableReferences {
 		res.referencedBytes = diskless.RecordBytes(stored) - len(stored)
-		return diskless.ReadOf(stored, next, nil), nil
+		return log.ReadOfBytes(stored, next, nil), nil
 	}
-	return diskless.ReadOf(records, next, func() { bufferpool.Put(records) }), nil
+	return log.ReadOfBytes(records, next, func() { bufferpool.Put(records) }), nil
 }
 
 // availableDiskless implements Available without a download.
@@ -122,7 +125,7 @@ func (r *ReadResult) referTo(at remotelog.Location) {
 		r.Err = storageError(err)
 		return
 	}
-	r.Read = diskless.ReadOf(diskless.TieredReferences(batches, at.Object, at.Position), read.Next, nil)
+	r.Read = log.ReadOfBytes(diskless.TieredReferences(batches, at.Object, at.Position), read.Next, nil)
 	r.referencedBytes = len(batches) - r.Read.Bytes
 }
 

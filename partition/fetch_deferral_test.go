@@ -18,7 +18,7 @@ type deferralTest struct {
 }
 
 func startDeferralTest(t *testing.T, set ...string) deferralTest {
-	c := startCluster(t, "always", append(set, "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000")...)
+	c := startCluster(t, "always", append(set, "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000", "log.packing.enable=false")...)
 	d := deferralTest{c, part(c.topicOn("t", 1, 3), 0)}
 	d.mustProduce(d.id, "a")
 	synctest.Wait()

@@ -113,6 +113,7 @@ type TopicTraffic struct {
 	MessagesIn          uint64 // records that this node appended as the leader, from clients and coordinators
 	BytesIn             uint64 // the bytes of their batches
 	BytesRejected       uint64 // of batches that were too large
+	PackingSavedBytes   uint64 // the part of BytesIn that packing has removed
 	BytesOut            uint64 // to consumers
 	ReplicationBytesIn  uint64 // from leaders that this node follows
 	ReplicationBytesOut uint64 // to followers
@@ -154,6 +155,7 @@ func storeTraffic(h *hostedTopic) *StoreTraffic {
 type traffic struct {
 	messagesIn, bytesIn, bytesRejected, bytesOut     atomic.Uint64
 	replicationBytesIn, replicationBytesOut          atomic.Uint64
+	packingSavedBytes                                atomic.Uint64
 	produces, failedProduces, fetches, failedFetches atomic.Uint64
 	store                                            remotelog.Traffic
 
@@ -174,7 +176,7 @@ func (m *Manager) TopicTraffic() []TopicTraffic {
 			Topic: h.settings.name, MessagesIn: c.messagesIn.Load(), BytesIn: c.bytesIn.Load(), BytesRejected: c.bytesRejected.Load(),
 			BytesOut: c.bytesOut.Load(), ReplicationBytesIn: c.replicationBytesIn.Load(), ReplicationBytesOut: c.replicationBytesOut.Load(),
 			ProduceRequests: c.produces.Load(), FailedProduceRequests: c.failedProduces.Load(),
-			FetchRequests: c.fetches.Load(), FailedFetchRequests: c.failedFetches.Load(),
+			FetchRequests: c.fetches.Load(), FailedFetchRequests: c.failedFetches.Load(), PackingSavedBytes: c.packingSavedBytes.Load(),
 		})
 		if h.settings.config.Tiering.Enable {
 			all[len(all)-1].Store = storeTraffic(h)
@@ -204,5 +206,6 @@ func (p *Partition) CountFetch(bytes int, follower, failed bool) {
 		t.replicationBytesOut.Add(uint64(bytes))
 	default:
 		t.bytesOut.Add(uint64(bytes))
+		p.packing.addToBalance(-bytes)
 	}
 }

@@ -129,6 +129,7 @@ func (m Mirror) Append(records []byte, fetched kafkaproto.Offset) (last kafkapro
 			return nil, errSourceReference
 		}
 	}
+	kafkaproto.ClearPackedMarks(records)
 	size := len(records)
 	if m.P.Diskless() {
 		if records, err = m.upload(records); err != nil {

@@ -45,6 +45,7 @@ type Partition struct {
 	Hold            TableHold    // keeps records until the Iceberg table has them (hold.go)
 	backup          backupState
 	fetches         fetchPositions
+	packing         packingState
 
 	roleMu sync.RWMutex
 

@@ -52,6 +52,8 @@ type ReadRequest struct {
 	Near       func(broker int32) bool
 	// Cursor caches where the last read ended, for sequential readers. May be nil.
 	Cursor *log.Cursor
+	// MaxUnpackedBytes, unless it is 0, lowers MaxBytes for a consumer's result that needs Unpack, and so memory.
+	MaxUnpackedBytes int
 	// MaxSpans and Deferrable are as in log.ReadRequest.
 	MaxSpans   int
 	Deferrable bool
@@ -97,12 +99,25 @@ type ReadResult struct {
 	// Postponed indicates that the next records are tiered, and were not cached or did not fit.
 	Postponed bool
 
-	referencedBytes int  // how much larger Read becomes when a gateway resolves its references
+	referencedBytes int  // how much larger Read becomes when a gateway resolves its references, or probably does in Unpack
 	downloading     bool // the next records are not readable yet
+
+	// For Unpack, and only in a consumer's result.
+	from    kafkaproto.Offset
+	packing *packingState
 }
 
-// RecordBytes returns the size of the records that the client receives. It exceeds Read.Bytes if a gateway resolves references.
+// RecordBytes returns the size of the records that the client receives. It exceeds Read.Bytes if a gateway resolves references,
+// and is an estimate before Unpack.
 func (r *ReadResult) RecordBytes() int { return r.Read.Bytes + r.referencedBytes }
+
+// Discard releases the records of a consumer's result, and leaves it empty.
+func (r *ReadResult) Discard() {
+	r.More = r.More || r.Read.Bytes > 0
+	r.Read.Release()
+	r.Read = &log.Read{Next: r.from}
+	r.referencedBytes = 0
+}
 
 // SyncIsDue reports whether a follower must get the result immediately, because it has unsynced records and does not
 // know that syncs are required. A follower that knows it never reports an in-file position above its durable one.
@@ -196,6 +211,9 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor,
 		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable, Consumer: r.ReplicaID < 0,
 	}
+	if request.Consumer {
+		request.PackedMaxBytes = p.packing.storedLimit(r.maxUnpacked())
+	}
 	var read *log.Read
 	var err error
 	if r.ReplicaID < 0 && p.HasReferences() {
@@ -232,7 +250,9 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		}
 		res.Aborted = aborted
 	}
-	res.Read = read
+	if res.Read = read; request.Consumer {
+		p.setConsumerRead(r, read, res)
+	}
 	res.More = read.Next < bound && !res.downloading
 }
 
@@ -281,7 +301,7 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 	if read.Limited {
 		return math.MaxInt32 // waiting would not make the read longer
 	}
-	return read.Bytes
+	return read.Bytes + p.packing.expansion(read)
 }
 
 // maxTieredAvailable limits how many bytes in tiered storage count as available. A fetch with a larger min_bytes gets

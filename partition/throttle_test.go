@@ -83,7 +83,7 @@ func TestAReplicaThatLagsIsThrottled(t *testing.T) {
 	for _, side := range []string{"follower", "leader"} {
 		testwait.Run(t, side, func(t *testing.T) {
 			c := startCluster(t, "always", "replica.fetch.max.bytes=65536")
-			topic := c.topic("orders", 1, side+".replication.throttled.replicas", "*")
+			topic := c.topic("orders", 1, side+".replication.throttled.replicas", "*", "packing.enable", "false")
 			id := kafkaproto.TopicPartition{Topic: topic}
 			c.mustProduce(id, "one")
 			c.inSync(id, 3)

@@ -196,7 +196,8 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		location = new(remotelog.Location)
 	}
 	read, aborted, err := t.lead.Read(remotelog.ReadRequest{
-		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted, Location: location, Download: r.download(),
+		Offset: r.Offset, UpTo: bound, MaxBytes: p.packing.tieredLimit(r), MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted,
+		Location: location, Download: r.download(),
 	})
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // no record exists between this offset and the local log start offset
 		local := *r
@@ -211,9 +212,10 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		res.Read = &log.Read{Next: r.Offset}
 		res.Postponed = true
 	default:
-		res.Read, res.Aborted = read, aborted
+		res.Aborted = aborted
+		p.setConsumerRead(r, read, res)
 		res.Postponed = read.Bytes == 0
-		if location != nil {
+		if location != nil && !read.MayBePacked { // a gateway would not unpack them
 			res.referTo(*location)
 		}
 	}

@@ -22,6 +22,7 @@ type topicSettings struct {
 	codec     kafkaproto.Codec // the compression of stored batches
 	keepCodec bool             // keep the producer's compression instead (compression.type=producer)
 
+	packs         bool // see packing.go
 	logAppendTime bool // message.timestamp.type
 	sampled       bool // message.validation; see validate_sample.go
 	adaptive      bool // the flush policy; see adaptive.go

@@ -18,12 +18,12 @@ type monotonicTotal struct {
 // topicCounts are the counters of a topic: first those of its traffic, then those of the object store.
 type topicCounts [trafficCounts + storeCounts]uint64
 
-const trafficCounts, storeCounts = 10, 8
+const trafficCounts, storeCounts = 11, 8
 
 func countersOf(t *partition.TopicTraffic) [trafficCounts]*uint64 {
 	return [...]*uint64{
 		&t.MessagesIn, &t.BytesIn, &t.BytesRejected, &t.BytesOut, &t.ReplicationBytesIn, &t.ReplicationBytesOut,
-		&t.ProduceRequests, &t.FailedProduceRequests, &t.FetchRequests, &t.FailedFetchRequests,
+		&t.ProduceRequests, &t.FailedProduceRequests, &t.FetchRequests, &t.FailedFetchRequests, &t.PackingSavedBytes,
 	}
 }
 

@@ -26,6 +26,8 @@ var topicRows = []struct {
 		func(t *partition.TopicTraffic) *uint64 { return &t.BytesOut }},
 	{byTopic("streambus_topic_bytes_rejected_total", "Bytes of record batches rejected as too large."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.BytesRejected }},
+	{byTopic("streambus_topic_packing_saved_bytes_total", "Bytes of produced record batches that packing has saved on each replica."),
+		func(t *partition.TopicTraffic) *uint64 { return &t.PackingSavedBytes }},
 	{byTopic("streambus_topic_replication_bytes_in_total", "Bytes of record batches that this node has fetched from leaders."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.ReplicationBytesIn }},
 	{byTopic("streambus_topic_replication_bytes_out_total", "Bytes sent to followers."),

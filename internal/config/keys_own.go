@@ -90,6 +90,8 @@ var ownKeys = []Key{
 		Doc: "Minimum level of the server log."},
 	{Name: "log.message.validation", Type: String, Default: "full", Valid: oneOf{"full", "sampled"}, Update: ClusterWide, Meaning: Own,
 		Doc: "Default of message.validation. Topics that need every record checked, such as compacted ones, are always validated fully."},
+	{Name: "log.packing.enable", Type: Boolean, Default: "true", Update: ClusterWide, Meaning: Own,
+		Doc: "Default of packing.enable."},
 	{Name: "log.quarantine.ms", Type: Long, Default: "604800000", Valid: atLeast(1000), Meaning: Own,
 		Doc: "How long a log is kept if the metadata neither lists it nor proves its deletion, as after a quorum recovery. Objects in the store are kept as long after a recovery, a metadata restore or an unclean election."},
 	{Name: "log.scrub.bytes.per.second", Type: Long, Default: "4194304", Valid: atLeast(0), Meaning: Own,

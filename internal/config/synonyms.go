@@ -43,6 +43,7 @@ var topicSynonyms = map[string][]string{
 	"min.cleanable.dirty.ratio":       {"log.cleaner.min.cleanable.ratio"},
 	"min.compaction.lag.ms":           {"log.cleaner.min.compaction.lag.ms"},
 	"min.insync.replicas":             {"min.insync.replicas"},
+	PackingKey:                        {"log.packing.enable"},
 	"preallocate":                     {"log.preallocate"},
 	"remote.copy.lag.bytes":           {"log.remote.copy.lag.bytes"},
 	"remote.copy.lag.ms":              {"log.remote.copy.lag.ms"},

@@ -37,6 +37,7 @@ type TopicConfig struct {
 	TimestampBeforeMax time.Duration // how far a CreateTime may lie behind the broker's clock
 	TimestampAfterMax  time.Duration // how far it may lie ahead
 
+	Packing           bool // packing.enable
 	SampledValidation bool // message.validation is sampled; it applies only if CheckSampledValidation agrees
 
 	MinInSyncReplicas int

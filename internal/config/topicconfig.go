@@ -177,6 +177,9 @@ func inMilliseconds(name string, parsed any) any {
 	return n * unitOf(name).Milliseconds()
 }
 
+// PackingKey is the topic config that lets leaders pack batches.
+const PackingKey = "packing.enable"
+
 // typedTopic fills the struct from parsed values; every topic property has one.
 func typedTopic(values map[string]any) TopicConfig {
 	integer := func(name string) int64 { n, _ := values[name].(int64); return n }
@@ -205,6 +208,7 @@ func typedTopic(values map[string]any) TopicConfig {
 		TimestampBeforeMax:          millis("message.timestamp.before.max.ms"),
 		TimestampAfterMax:           millis("message.timestamp.after.max.ms"),
 		SampledValidation:           text(MessageValidationKey) == "sampled",
+		Packing:                     flag(PackingKey),
 		MinInSyncReplicas:           int(integer("min.insync.replicas")),
 		UncleanElection:             flag("unclean.leader.election.enable"),
 		FlushPolicy:                 text("flush.policy"),

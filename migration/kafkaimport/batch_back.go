@@ -18,6 +18,7 @@ func ForKafka(topic string, b kafkaproto.Batch, epoch kafkaproto.LeaderEpoch) (k
 	if err := b.CheckCRC(); err != nil || b.PartitionLeaderEpoch() <= epoch {
 		return b, err
 	}
+	b = b.Unpacked()
 	b.SetPartitionLeaderEpoch(epoch)
 	switch {
 	case b.IsControl() && b.IsTransactional():

@@ -136,7 +136,7 @@ func (s *sender) buildBatch(ctx context.Context, p *outgoing, got *kmsg.FetchRes
 	for batch, committed := range batchesOf(got) {
 		used += len(batch)
 		if committed && p.lacks(batch) {
-			c.builder.Codec = cmp.Or(c.builder.Codec, batch.Codec())
+			c.builder.Codec = cmp.Or(c.builder.Codec, batch.ProducedCodec())
 			err = visitRecords(batch, c.add)
 		}
 		full = errors.Is(err, errBatchFull)

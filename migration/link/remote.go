@@ -147,7 +147,7 @@ func (m *mirror) readLocal(from kafkaproto.Offset) ([]byte, kafkaproto.Offset, e
 	return batches, m.from, err
 }
 
-// read returns batches from disk or tiered storage, with their aborted transactions. It returns none at the end of the log.
+// read returns unpacked batches from disk or tiered storage, with their aborted transactions. It returns none at the end of the log.
 func (m *mirror) read(from kafkaproto.Offset, maxBytes int) ([]byte, []log.AbortedTxn, error) {
 	ends, err := m.Ends()
 	if err != nil || from >= ends.Next {
@@ -168,6 +168,10 @@ func (m *mirror) read(from kafkaproto.Offset, maxBytes int) ([]byte, []log.Abort
 	}
 	defer result.Read.Release()
 	batches, err := result.Read.AppendVerified(nil)
+	if kafkaproto.HasPacked(batches) { // the source has them as their producers sent them
+		leading, size, _ := kafkaproto.FitUnpacked(batches, maxBytes, true)
+		batches = kafkaproto.AppendAllUnpacked(make([]byte, 0, size), leading)
+	}
 	switch {
 	case err != nil:
 	case !tiered:

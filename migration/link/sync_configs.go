@@ -25,7 +25,7 @@ var contentConfigs = []string{
 // not copied.
 func isClusterLocalConfig(name string) bool {
 	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") || strings.HasSuffix(name, ".throttled.replicas") ||
-		config.IsIcebergKey(name) || name == config.MessageValidationKey || name == "flush.policy"
+		config.IsIcebergKey(name) || name == config.MessageValidationKey || name == config.PackingKey || name == "flush.policy"
 }
 
 // readConfigs returns the configs to set on mirrors, by mirror name. It adds the topics whose configs cannot be read or

@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/internal/concurrency/bufferpool"
-	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -16,7 +15,7 @@ import (
 const firstReadBytes = 2 << 10
 
 // ReadReferences returns a log's batches as they are stored, and the offset after them. r.MaxBytes limits their
-// RecordBytes. read is the log's Read.
+// RecordBytes, and counts packed batches as unpacked. read is the log's Read.
 func ReadReferences(read func(log.ReadRequest) (*log.Read, error), r log.ReadRequest) (batches []byte, next kafkaproto.Offset, err error) {
 	next = r.From
 	remaining := r.MaxBytes
@@ -37,7 +36,7 @@ func ReadReferences(read func(log.ReadRequest) (*log.Read, error), r log.ReadReq
 			return batches, part.Next, nil
 		}
 		for b := range kafkaproto.Batches(batches[end:]) {
-			if remaining -= RecordBytes(b); remaining < 0 && !mustAdd {
+			if remaining -= max(RecordBytes(b), b.UnpackedLen()); remaining < 0 && !mustAdd {
 				return batches[:end], next, nil
 			}
 			mustAdd = false
@@ -46,14 +45,6 @@ func ReadReferences(read func(log.ReadRequest) (*log.Read, error), r log.ReadReq
 		}
 	}
 	return batches, next, nil
-}
-
-// ReadOf returns a read of batches in memory. release may be nil.
-func ReadOf(batches []byte, next kafkaproto.Offset, release func()) *log.Read {
-	if len(batches) == 0 {
-		return log.ReadOf(nil, next, release)
-	}
-	return log.ReadOf([]env.Span{env.InMemory(batches, 0, len(batches))}, next, release)
 }
 
 var errTruncated = errors.New("the log was truncated")
@@ -96,7 +87,7 @@ func (s *Service) ReadSegment(ctx context.Context, l *log.Log, from, to kafkapro
 			return nil, err
 		}
 	}
-	return ReadOf(data, to, release), nil
+	return log.ReadOfBytes(data, to, release), nil
 }
 
 // SameBatch reports whether a log's batch resolves to the batch with the given header. An append time changes the CRC

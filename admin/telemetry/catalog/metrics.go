@@ -49,6 +49,8 @@ var Sections = []Section{
 			Meaning: "Bytes of record batches sent to consumers"},
 		{Name: "streambus_topic_bytes_rejected_total", Kind: counter, Labels: []string{"topic"},
 			Meaning: "Bytes of record batches rejected as too large"},
+		{Name: "streambus_topic_packing_saved_bytes_total", Kind: counter, Labels: []string{"topic"},
+			Meaning: "The part of `streambus_topic_bytes_in_total` that [packing](storage.md#packing) has saved on each replica"},
 		{Name: "streambus_sampled_validation_failures_total", Kind: counter,
 			Meaning: "Invalid batches produced to topics with [sampled validation](validation.md). Similar ones may have been stored"},
 		{Name: "streambus_topic_delayed_records", Kind: gauge, Labels: []string{"topic"},

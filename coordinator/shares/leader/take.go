@@ -27,7 +27,8 @@ type Wanted struct {
 	Waiter *partition.Waiter
 	// References applies to diskless topics. Records that are due after a backoff, or need validation, are always resolved.
 	References partition.ReferenceMode
-	Overbooked int // see partition.ReadRequest
+	// Overbooked and MaxUnpackedBytes are as in partition.ReadRequest.
+	Overbooked, MaxUnpackedBytes int
 }
 
 // from returns the request for the batches of a read that starts at an offset.
@@ -218,7 +219,7 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	res := sp.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
 		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true, References: w.References,
-		Overbooked: w.Overbooked,
+		Overbooked: w.Overbooked, MaxUnpackedBytes: w.MaxUnpackedBytes,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log start offset has advanced, or the log was truncated
 		start, err := sp.logStart()
@@ -227,11 +228,15 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	if res.Err != nil {
 		return scanResult{err: res.Err}
 	}
-	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
-	f.err = log.VerifyReads(res.Read)[res.Read]
-	if f.err == nil {
-		f.err = f.scan(limit)
+	if err := log.VerifyReads(res.Read)[res.Read]; err != nil {
+		res.Read.Release()
+		return scanResult{err: err}
 	}
+	if _, err := res.Unpack(min(w.MaxBytes, cmp.Or(w.MaxUnpackedBytes, w.MaxBytes)), w.OneBatch); err != nil {
+		return scanResult{err: err}
+	}
+	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
+	f.err = f.scan(limit)
 	if f.err == nil {
 		f.err = sp.validator.validate(&f, sp.part.ValidatedFrom(sp.epoch))
 	}

@@ -73,7 +73,7 @@ func (s *slowJob) expectReportOnlyWhileTooSlow() {
 
 func TestHealthReportsUploadsThatFallBehind(t *testing.T) {
 	withSlowJob(t, jobs.TierUpload, func(s *slowJob) {
-		s.workload.createTopic(s.workload.client, "busy", 1, 1, "remote.storage.enable=true", "retention.ms=-1", "internal.segment.bytes=10000")
+		s.workload.createTopic(s.workload.client, "busy", 1, 1, "remote.storage.enable=true", "retention.ms=-1", "internal.segment.bytes=10000", "packing.enable=false")
 		s.buckets.store.SetFaults(func(call, name string) (f objstore.Fault) {
 			if call == "put" && strings.Contains(name, "/0/0000") {
 				f.Delay = 5 * time.Second // for each record

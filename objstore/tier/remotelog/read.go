@@ -69,6 +69,7 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 		p.release()
 		return nil, nil, err
 	}
+	packed := p.hasPacked()
 	if len(spans) == 0 {
 		p.release()
 	} else {
@@ -87,7 +88,9 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 			}
 		}
 	}
-	return log.ReadOf(spans, p.next, p.release), aborted, nil
+	read := log.ReadOf(spans, p.next, p.release)
+	read.MayBePacked = packed
+	return read, aborted, nil
 }
 
 // find returns the object that contains an offset, or else the next one, and its footer. Both are nil while the
@@ -221,6 +224,19 @@ func (p *readSlice) locate() (bool, error) {
 		p.next = p.o.Next // the object may end with offsets that have no records
 	}
 	return true, nil
+}
+
+// hasPacked reports whether the slice has a packed batch. It also does if a header is unreadable, so that the reader gets the error.
+func (p *readSlice) hasPacked() bool {
+	buf := headerBuffers.Get().(*[8 << 10]byte)
+	defer headerBuffers.Put(buf)
+	r := batchReader{file: p.v, pos: p.from, end: p.to, buf: buf[:]}
+	for r.pos < r.end {
+		if b, err := r.next(); err != nil || b.IsPacked() {
+			return true
+		}
+	}
+	return false
 }
 
 // Prefetch sizes, in chunks. A sequential reader has chunksAhead chunks downloaded in advance, in requests of up to

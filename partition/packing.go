@@ -1,0 +1,184 @@
+package partition
+
+// Packing: the leader compresses a producer's uncompressed batch once, before it is appended (kafkaproto/batch_pack.go). That saves
+// the disk and the network of every replica, and costs each consumer's read a decompression and the use of sendfile. A batch stays as
+// it is if packing would not pay:
+//
+//   - It is small.
+//   - It, or one of the last packBackoff batches, has not shrunk by a quarter.
+//   - Consumers have recently read the partition's bytes more than three times.
+//
+// A consumer's Read returns the stored batches, because a waiting fetch repeats its reads. The reader calls ReadResult.Unpack once,
+// when it responds. Until then, the size of the result is an estimate.
+
+import (
+	"cmp"
+	"sync/atomic"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/concurrency/bufferpool"
+	"github.com/streambus/streambus/internal/system/resources"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
+
+const (
+	minPackBytes = 2 << 10
+	packBackoff  = 63
+	// Each produced byte pays for maxHalfReads/2 consumed ones. The balance stays within maxReadBalance bytes, which limits how long
+	// a replay or a pause of the consumers has an effect.
+	maxHalfReads   = 7
+	maxReadBalance = 8 << 20
+	// wholeShare is the packingState.share of batches that have not shrunk.
+	wholeShare = 1 << 10
+)
+
+// packingState is advice only, so concurrent updates may be lost.
+type packingState struct {
+	skip        atomic.Int32 // batches that are still to be left alone
+	share       atomic.Int32 // the stored size of recent batches, in parts of wholeShare; 0: unknown
+	readBalance atomic.Int32 // negative while there are too many readers
+}
+
+func (s *packingState) addToBalance(bytes int) int {
+	balance := min(max(int(s.readBalance.Load())+bytes, -maxReadBalance), maxReadBalance)
+	s.readBalance.Store(int32(balance))
+	return balance
+}
+
+func (s *packingState) noteSizes(stored, original int) {
+	s.share.Store(int32(max(wholeShare*stored/original, 1)))
+}
+
+// admits counts a produced batch, and reports whether to try packing it.
+func (s *packingState) admits(bytes int) bool {
+	if s.addToBalance(bytes*maxHalfReads/2) < 0 || bytes < minPackBytes || bytes > kafkaproto.MaxPackedBytes {
+		return false
+	}
+	if s.skip.Load() > 0 {
+		s.skip.Add(-1)
+		return false
+	}
+	return true
+}
+
+// storedLimit returns how many stored bytes probably unpack to at most limit. It errs low, so that the reader's cursor stays useful.
+func (s *packingState) storedLimit(limit int) int {
+	share := int(s.share.Load())
+	if share == 0 || share >= wholeShare {
+		return limit
+	}
+	return min(limit, max(limit*share/wholeShare*31/32, minStoredLimit))
+}
+
+// minStoredLimit keeps one very compressible read from making the next ones tiny.
+const minStoredLimit = 32 << 10
+
+// expansion estimates by how much a read grows when it is unpacked.
+func (s *packingState) expansion(read *log.Read) int {
+	share := int(s.share.Load())
+	if !read.MayBePacked || share == 0 || share >= wholeShare {
+		return 0
+	}
+	return read.Bytes*wholeShare/share - read.Bytes
+}
+
+func canPack(image *controller.Image) bool {
+	return image.Features()[controller.StreambusVersion] >= controller.PackingLevel
+}
+
+// pack returns the bytes to append in place of a producer's validated batches. If they are new, the append owns them, and has
+// released the request's.
+func (p *Partition) pack(pd *pendingAppend, data []byte) []byte {
+	b, rest, err := kafkaproto.NextBatch(data)
+	if err != nil || len(rest) > 0 || b.Codec() != kafkaproto.CodecNone || !p.packing.admits(len(b)) {
+		return data
+	}
+	buf := bufferpool.Get(len(b) * 3 / 4)
+	var packed kafkaproto.Batch
+	if len(b) >= expensiveBytes {
+		resources.Compute(len(b), func() { packed = kafkaproto.Pack(buf, b) })
+	} else {
+		packed = kafkaproto.Pack(buf, b)
+	}
+	if packed == nil {
+		bufferpool.Put(buf)
+		p.packing.skip.Store(packBackoff)
+		return data
+	}
+	p.packing.noteSizes(len(packed), len(b))
+	pd.releaseRecords()
+	pd.records = packed
+	pd.savedBytes = len(b) - len(packed)
+	pd.packed = buf
+	return packed
+}
+
+func (r *ReadRequest) maxUnpacked() int {
+	return min(r.MaxBytes, cmp.Or(r.MaxUnpackedBytes, r.MaxBytes))
+}
+
+// tieredLimit is storedLimit for tiered storage, which learns only during the read whether it has packed batches.
+func (s *packingState) tieredLimit(r *ReadRequest) int {
+	if share := s.share.Load(); share == 0 || share >= wholeShare {
+		return r.MaxBytes
+	}
+	return s.storedLimit(r.maxUnpacked())
+}
+
+func (p *Partition) setConsumerRead(r *ReadRequest, read *log.Read, res *ReadResult) {
+	res.Read = read
+	res.from = r.Offset
+	res.packing = &p.packing
+	res.referencedBytes += p.packing.expansion(read)
+}
+
+// NeedsUnpack reports whether a consumer's result may have packed batches. log.VerifyReads may make it true.
+func (r *ReadResult) NeedsUnpack() bool {
+	return r.packing != nil && r.Read != nil && r.Read.MayBePacked && r.Read.Bytes > 0
+}
+
+// Unpack gives a consumer's result the batches that the producers have sent. If it has packed ones, it keeps at most maxBytes, or with
+// minOneBatch at least one batch, and returns their size, which it then holds in memory. The caller must first pass the read to
+// log.VerifyReads. After an error, Read is nil.
+func (r *ReadResult) Unpack(maxBytes int, minOneBatch bool) (held int, err error) {
+	if !r.NeedsUnpack() {
+		return 0, nil
+	}
+	read := r.Read
+	r.referencedBytes = 0
+	buf := bufferpool.Get(read.Bytes)
+	defer bufferpool.Put(buf)
+	stored, err := read.CopyVerified(buf[:0], r.from)
+	switch {
+	case err != nil:
+		r.Read = nil
+		err = storageError(err)
+	case !kafkaproto.HasPacked(stored):
+		read.MayBePacked = false
+		r.packing.noteSizes(1, 1)
+		return 0, nil
+	default:
+		r.setUnpacked(stored, maxBytes, minOneBatch)
+		held = r.Read.Bytes
+	}
+	read.Release()
+	return held, err
+}
+
+// setUnpacked replaces Read with an unpacked copy of its leading batches.
+func (r *ReadResult) setUnpacked(stored []byte, maxBytes int, minOneBatch bool) {
+	leading, size, last := kafkaproto.FitUnpacked(stored, maxBytes, minOneBatch)
+	r.More = r.More || len(leading) < len(stored)
+	if last == nil {
+		r.Read = &log.Read{Next: r.from}
+		return
+	}
+	next := r.Read.Next
+	if len(leading) < len(stored) {
+		next = last.NextOffset()
+	}
+	r.packing.noteSizes(len(leading), size)
+	buf := bufferpool.Get(size)
+	r.Read = log.ReadOfBytes(kafkaproto.AppendAllUnpacked(buf[:0], leading), next, func() { bufferpool.Put(buf) })
+}
