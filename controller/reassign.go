@@ -75,7 +75,7 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 
 // choosesFactor reports whether a reassignment changes the number of replicas or confirms the current ones, instead of moving one.
 func choosesFactor(p *Partition, to []int32) bool {
-	return len(to) != len(p.Targets()) || !p.Moving() && slices.Equal(to, p.Replicas)
+	return len(to) != len(p.Targets()) || (!p.Moving() && slices.Equal(to, p.Replicas))
 }
 
 // Moving reports whether a reassignment is in progress.

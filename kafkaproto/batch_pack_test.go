@@ -132,7 +132,7 @@ func samplePackedFrame(t testing.TB) []byte {
 	return Pack(make([]byte, len(b)), b).RecordBytes()
 }
 
-func TestDamagedFrameIsUnpackedWithinItsSizeOrKept(t *testing.T) {
+func TestCorruptFrameIsUnpackedWithinItsSizeOrKept(t *testing.T) {
 	frame, kept := samplePackedFrame(t), 0
 	for bit := range 8 * len(frame) {
 		changed := slices.Clone(frame)
@@ -145,7 +145,7 @@ func TestDamagedFrameIsUnpackedWithinItsSizeOrKept(t *testing.T) {
 		}
 	}
 	if kept == 0 || !checkUnpack(t, frame) {
-		t.Errorf("%d damaged frames were kept, or the intact one was", kept)
+		t.Errorf("%d corrupt frames were kept, or the intact one was", kept)
 	}
 }
 

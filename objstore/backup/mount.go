@@ -16,7 +16,7 @@ const storeNoteFile = "backup-store"
 // checkMounted fails if a directory store that this node has used has neither the end of the last round nor the backup's marker, like an
 // empty mount point. A round that is written there would be hidden by the next mount, so it must not become the base of later ones.
 func (w *Writer) checkMounted(ctx context.Context) error {
-	if !w.o.Store.IsDirectory() || len(w.written) == 0 && !w.hasNotedStore() {
+	if !w.o.Store.IsDirectory() || (len(w.written) == 0 && !w.hasNotedStore()) {
 		return nil
 	}
 	names := []string{clustersFolder + w.root}
