@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"slices"
@@ -141,6 +142,36 @@ func TestTieredPackedRecordsAreFetchedUncompressed(t *testing.T) {
 			}
 			rest = rest[len(got):]
 			req.Topics[0].Partitions[0].FetchOffset += int64(len(valuesIn(t, got)))
+		}
+	})
+}
+
+func TestStalledConsumersOfPackedBatchesStayWithinThePool(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const consumers = 10
+		b := startBroker(t)
+		b.createTopic("t", 1)
+		value := strings.Repeat("value ", 150_000)
+		b.dial().mustProduce("t", 0, value)
+		pool := &b.server.memory.responses.clients
+		pool.charge(int(pool.limit))
+		req := fetchRequest("t", 0, 0)
+		var stalled []*client
+		for range consumers {
+			nc, _ := pipeTo(t, b) // unbuffered, so the response stalls
+			c := &client{t: t, nc: nc, in: bufio.NewReader(nc)}
+			c.send(req)
+			stalled = append(stalled, c)
+		}
+		advance(time.Second)
+		if excess := pool.used.Load() - pool.limit; excess <= 0 || excess > consumers*2*minBufferBytes {
+			t.Errorf("the responses hold %d bytes", excess)
+		}
+		for _, c := range stalled {
+			got := fetched(t, c.receive(c.correlation, req).(*kmsg.FetchResponse)).RecordBatches
+			if len(got) < len(value) || !slices.Equal(valuesIn(t, got), []string{value}) {
+				t.Errorf("a consumer gets %d bytes", len(got))
+			}
 		}
 	})
 }

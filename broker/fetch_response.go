@@ -131,8 +131,7 @@ func (f *fetch) unpackReads() {
 	for p := f.session.first; p != nil; p = p.next {
 		r := &p.result
 		if r.NeedsUnpack() {
-			limit := min(p.maxBytes, f.maxBytes-bytes, pool.recordAllowance()-held)
-			n, err := r.Unpack(limit, bytes == 0)
+			n, err := r.Unpack(min(p.maxBytes, f.maxBytes-bytes), pool.recordAllowance()-held, bytes == 0)
 			if err != nil {
 				p.result = failedRead(err)
 			}

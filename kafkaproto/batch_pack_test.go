@@ -56,6 +56,19 @@ func TestUnpackingRestoresEveryBatch(t *testing.T) {
 		if err := packed.Validate(ValidateOptions{BeforeMax: NoTimestampLimit, AfterMax: NoTimestampLimit}); err != nil || !bytes.Equal(valuesOf(t, packed), valuesOf(t, b)) {
 			t.Fatalf("batch %d is not an LZ4 batch with the same records: %v", i, err)
 		}
+		for _, stored := range []Batch{packed, b} {
+			got := make([]byte, len(b)+1)
+			for view, at := NewUnpackedView(stored, bytes.NewReader(stored)), 0; at < len(b); {
+				end := min(at+1+r.IntN(1<<r.IntN(18)), len(got))
+				n, err := view.ReadAt(got[at:end], int64(at))
+				if at += n; at != min(end, len(b)) || (err != nil) != (end > len(b)) {
+					t.Fatalf("the view of batch %d returns %d bytes up to %d: %v", i, n, end, err)
+				}
+			}
+			if !bytes.Equal(got[:len(b)], b) {
+				t.Fatalf("the view of batch %d differs", i)
+			}
+		}
 		limit := r.IntN(len(b))
 		buf := bytes.Repeat([]byte{0xee}, len(b))
 		if small := Pack(buf[:limit], b); len(small) > limit || bytes.Count(buf[limit:], []byte{0xee}) < len(b)-limit {
@@ -117,6 +130,11 @@ func checkUnpack(t *testing.T, frame []byte) (unpacked bool) {
 	got := b.Unpacked()
 	if size := b.UnpackedLen(); size > max(len(b), min(MaxPackedBytes, BatchHeaderLen+maxLZ4Ratio*len(frame))) {
 		t.Fatalf("%d bytes would take %d", len(b), size)
+	}
+	view := NewUnpackedView(b, bytes.NewReader(b))
+	viewed := make([]byte, view.Len())
+	if _, err := view.ReadAt(viewed, 0); err != nil || (!bytes.Equal(viewed, got) && !bytes.Equal(viewed, b)) {
+		t.Fatalf("the view of %x is %x: %v", frame, viewed, err)
 	}
 	if bytes.Equal(got, b) {
 		return false

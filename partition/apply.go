@@ -231,7 +231,7 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 		settings.log.References = true
 	}
 	settings = s.m.referencing.adjust(t.ID, settings)
-	settings.packs = settings.config.Packing && settings.keepCodec && !settings.log.Internal && !settings.registryOwned && canPack(s.next)
+	settings.packs = settings.permitsPacking() && canPack(s.next)
 	settings.writesBlocked = s.next.BackStep() != ""
 	settings.goingBack = s.next.GoingBack() && !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost()
 	settings.log.SuspendRetention = settings.goingBack && !settings.log.Tiered // local retention loses no record

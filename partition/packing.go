@@ -83,6 +83,12 @@ func (s *packingState) expansion(read *log.Read) int {
 	return read.Bytes*wholeShare/share - read.Bytes
 }
 
+// permitsPacking excludes a topic with retention.bytes, which counts stored bytes. Packed, it would keep records that its mirror, or
+// Apache Kafka after a rollback, deletes under the same limit.
+func (t *topicSettings) permitsPacking() bool {
+	return t.config.Packing && t.keepCodec && t.config.RetentionBytes < 0 && !t.log.Internal && !t.registryOwned
+}
+
 func canPack(image *controller.Image) bool {
 	return image.Features()[controller.StreambusVersion] >= controller.PackingLevel
 }
@@ -139,9 +145,9 @@ func (r *ReadResult) NeedsUnpack() bool {
 }
 
 // Unpack gives a consumer's result the batches that the producers have sent. If it has packed ones, it keeps at most maxBytes, or with
-// minOneBatch at least one batch, and returns their size, which it then holds in memory. The caller must first pass the read to
-// log.VerifyReads. After an error, Read is nil.
-func (r *ReadResult) Unpack(maxBytes int, minOneBatch bool) (held int, err error) {
+// minOneBatch at least one batch. It returns how many bytes it then holds in memory, which is at most maxHeld. The caller must first pass
+// the read to log.VerifyReads. After an error, Read is nil.
+func (r *ReadResult) Unpack(maxBytes, maxHeld int, minOneBatch bool) (held int, err error) {
 	if !r.NeedsUnpack() {
 		return 0, nil
 	}
@@ -150,35 +156,33 @@ func (r *ReadResult) Unpack(maxBytes int, minOneBatch bool) (held int, err error
 	buf := bufferpool.Get(read.Bytes)
 	defer bufferpool.Put(buf)
 	stored, err := read.CopyVerified(buf[:0], r.from)
-	switch {
-	case err != nil:
+	if err != nil {
+		read.Release()
 		r.Read = nil
-		err = storageError(err)
-	case !kafkaproto.HasPacked(stored):
+		return 0, storageError(err)
+	}
+	if !kafkaproto.HasPacked(stored) {
 		read.MayBePacked = false
 		r.packing.noteSizes(1, 1)
 		return 0, nil
-	default:
-		r.setUnpacked(stored, maxBytes, minOneBatch)
-		held = r.Read.Bytes
 	}
-	read.Release()
-	return held, err
-}
-
-// setUnpacked replaces Read with an unpacked copy of its leading batches.
-func (r *ReadResult) setUnpacked(stored []byte, maxBytes int, minOneBatch bool) {
-	leading, size, last := kafkaproto.FitUnpacked(stored, maxBytes, minOneBatch)
-	r.More = r.More || len(leading) < len(stored)
+	leading, size, last := kafkaproto.FitUnpacked(stored, min(maxBytes, maxHeld), minOneBatch)
 	if last == nil {
-		r.Read = &log.Read{Next: r.from}
-		return
+		r.Discard()
+		return 0, nil
 	}
-	next := r.Read.Next
+	next := read.Next
 	if len(leading) < len(stored) {
 		next = last.NextOffset()
+		r.More = true
 	}
 	r.packing.noteSizes(len(leading), size)
-	buf := bufferpool.Get(size)
-	r.Read = log.ReadOfBytes(kafkaproto.AppendAllUnpacked(buf[:0], leading), next, func() { bufferpool.Put(buf) })
+	if size > maxHeld {
+		r.Read = unpackingRead(read, last, next)
+		return 0, nil
+	}
+	out := bufferpool.Get(size)
+	r.Read = log.ReadOfBytes(kafkaproto.AppendAllUnpacked(out[:0], leading), next, func() { bufferpool.Put(out) })
+	read.Release()
+	return r.Read.Bytes, nil
 }

@@ -2,6 +2,8 @@ package partition
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -50,7 +52,7 @@ func unpacked(t *testing.T, p *Partition, r ReadRequest) []byte {
 		res.Err = log.VerifyReads(res.Read)[res.Read]
 	}
 	if res.Err == nil {
-		_, res.Err = res.Unpack(r.MaxBytes, r.MinOneBatch)
+		_, res.Err = res.Unpack(r.MaxBytes, cmp.Or(r.MaxUnpackedBytes, math.MaxInt), r.MinOneBatch)
 	}
 	return bytesOf(t, res)
 }
@@ -67,7 +69,7 @@ func TestPackingNeedsTheLevelAndTheTopicsConsent(t *testing.T) {
 		if !n.storesPacked(p, compressibleBatch(16<<10)) {
 			t.Error("not packed at the level")
 		}
-		for _, config := range [][]string{{"packing.enable", "false"}, {"compression.type", "uncompressed"}, {"compression.type", "lz4"}} {
+		for _, config := range [][]string{{"packing.enable", "false"}, {"compression.type", "uncompressed"}, {"compression.type", "lz4"}, {"retention.bytes", "1000000000"}} {
 			if n.storesPacked(n.one(strings.Join(config, "-"), config...), compressibleBatch(16<<10)) {
 				t.Errorf("packed with %v", config)
 			}
@@ -154,10 +156,11 @@ func TestConsumersGetTheProducedBatchesWithinTheirLimit(t *testing.T) {
 			traffic.BytesIn != uint64(total) || traffic.PackingSavedBytes != uint64(total-stored) {
 			t.Errorf("%d of %d bytes are stored: %+v", stored, total, traffic)
 		}
-		for range 3 {
+		for round := range 3 {
 			for _, limit := range []int{1 << 20, 1, 5000, 100_000} {
 				r := fetch(0)
 				r.MaxBytes = limit
+				r.MaxUnpackedBytes = round * 1000 // larger batches are unpacked while they are read
 				r.Cursor = new(log.Cursor)
 				for int(r.Offset) < len(sent) {
 					got := unpacked(t, n.partition(id, 0), r)

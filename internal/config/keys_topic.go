@@ -88,7 +88,7 @@ var topicKeys = []Key{
 	{Name: "min.insync.replicas", Type: Int, Default: "1", Valid: atLeast(1), Meaning: Served,
 		Doc: "Minimum number of in-sync replicas for a write with acks=all."},
 	{Name: PackingKey, Type: Boolean, Default: "true", Meaning: Own,
-		Doc: "Whether the leader compresses uncompressed batches for storage and replication. Consumers receive the producer's bytes either way. Applies only with compression.type=producer."},
+		Doc: "Whether the leader compresses uncompressed batches for storage and replication. Consumers receive the producer's bytes either way. Applies only with compression.type=producer and without retention.bytes."},
 	{Name: "preallocate", Type: Boolean, Default: "false", Meaning: Accepted,
 		Doc: "Preallocate segment files."},
 	{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Served,

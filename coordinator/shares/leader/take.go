@@ -232,7 +232,7 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 		res.Read.Release()
 		return scanResult{err: err}
 	}
-	if _, err := res.Unpack(min(w.MaxBytes, cmp.Or(w.MaxUnpackedBytes, w.MaxBytes)), w.OneBatch); err != nil {
+	if _, err := res.Unpack(w.MaxBytes, cmp.Or(w.MaxUnpackedBytes, math.MaxInt), w.OneBatch); err != nil {
 		return scanResult{err: err}
 	}
 	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
