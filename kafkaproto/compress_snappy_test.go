@@ -15,6 +15,7 @@ func TestS2IsRejectedAsSnappyButStaysReadable(t *testing.T) {
 	if err := rawBatch(CodecSnappy, s2.EncodeSnappy(nil, records)).Validate(opts); err != nil {
 		t.Fatal(err)
 	}
+	//lint:ignore SA1019 producers still use this encoder
 	b := rawBatch(CodecSnappy, s2.Encode(nil, records))
 	if err := b.Validate(opts); Code(err) != ErrInvalidRecord.Num {
 		t.Errorf("validation: got %v, want INVALID_RECORD", err)

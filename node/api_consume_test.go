@@ -66,7 +66,6 @@ func recordService(u apiUser) v1.RecordServiceClient {
 type worker struct {
 	t         *testing.T
 	stream    v1.RecordServiceConsumeClientStream
-	cancel    context.CancelFunc
 	responses chan *v1.ConsumeResponse
 	err       error // valid once responses is closed
 }
@@ -79,7 +78,7 @@ func startWorker(u apiUser, req *v1.ConsumeRequest) *worker {
 		cancel()
 		u.t.Fatal(err)
 	}
-	w := &worker{t: u.t, stream: stream, cancel: cancel, responses: make(chan *v1.ConsumeResponse)}
+	w := &worker{t: u.t, stream: stream, responses: make(chan *v1.ConsumeResponse)}
 	req.Group = "workers"
 	req.Topics = []string{"jobs"}
 	w.send(req)
@@ -104,11 +103,6 @@ func (w *worker) send(req *v1.ConsumeRequest) {
 	if err := w.stream.Send(req); err != nil {
 		w.t.Fatal(err)
 	}
-}
-
-func (w *worker) disconnect() {
-	w.cancel()
-	_ = w.stream.CloseSend() // net/http notices the cancellation only when the request body returns
 }
 
 // received is what a worker has got until its stream was quiet or ended.
