@@ -17,9 +17,11 @@ func TestReturnOfEarlierReleaseIsFinished(t *testing.T) {
 func returnOfEarlierReleaseIsFinished(t *testing.T, r earlierRelease) {
 	const records = 20_000
 	earlier := programOf(t, r.name)
-	source, b := startBroker(t), newBroker(t)
-	b.program = earlier
-	b.start()
+	source, b := newBroker(t), newBroker(t)
+	for _, each := range []*broker{source, b} { // a release refuses to switch from a source with a higher streambus.version
+		each.program = earlier
+		each.start()
+	}
 	createTopic(t, source, "orders", 1, "max.message.bytes", "600") // so that the copy has many batches
 	mustAt(t, b, "link create old --mode forwarding --from "+source.addr)
 	eventuallySucceeds(t, func() error {
