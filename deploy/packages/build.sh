@@ -33,5 +33,5 @@ printf 'streambus (%s) unstable; urgency=medium\n\n  * See docs/upgrading.md in 
 
 export VERSION ARCH MAINTAINER SOURCE_DATE_EPOCH STAGE
 unset GOOS GOARCH # nfpm runs on this machine, whatever the package is for
-${NFPM:-go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2} package --packager "$format" --target "$package" >/dev/null
+${NFPM:-go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1} package --packager "$format" --target "$package" >/dev/null
 echo "$package"
