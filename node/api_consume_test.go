@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,10 +71,9 @@ type worker struct {
 
 func startWorker(u apiUser, req *v1.ConsumeRequest) *worker {
 	u.t.Helper()
-	ctx, cancel := context.WithCancel(u.t.Context())
+	ctx := u.t.Context()
 	stream, err := recordService(u).Consume(ctx)
 	if err != nil {
-		cancel()
 		u.t.Fatal(err)
 	}
 	w := &worker{t: u.t, stream: stream, responses: make(chan *v1.ConsumeResponse)}
