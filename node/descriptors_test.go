@@ -18,7 +18,7 @@ func TestLackOfDescriptorsDelaysWrites(t *testing.T) {
 	for _, suffix := range []string{".wal", "/wal", "index.seal"} {
 		bubble.Run(t, suffix, func(t *testing.T) {
 			disk := env.NewFaultFS(env.NewMem())
-			n := startNode(t, disk, "log.wal.file.bytes=1048576", "log.wal.recycle.bytes=0")
+			n := startNode(t, disk, "log.wal.file.bytes=1048576", "log.wal.recycle.bytes=0", "log.packing.enable=false")
 			c := client(t, n, kgo.ProducerBatchCompression(kgo.NoCompression()))
 			produce(t, c, "orders", "first")
 			var failures atomic.Int32

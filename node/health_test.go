@@ -317,7 +317,7 @@ func TestHealthOfCompactionBacklog(t *testing.T) {
 		disk := env.NewMem()
 		disk.SetUsage(9<<20, 10<<20)
 		n, o := startOnCall(t, disk, "log.dirs.reserve.bytes=0", "log.cleaner.backoff.ms=50", "log.cleaner.io.max.bytes.per.second=1000")
-		o.must("POST /v1/topics", `{"topic":"table","configs":{"segment.ms":"1"}}`)
+		o.must("POST /v1/topics", `{"topic":"table","configs":{"segment.ms":"1","packing.enable":"false"}}`)
 		c := client(t, n, kgo.ProducerBatchCompression(kgo.NoCompression()))
 		for i := range 8 {
 			at := time.Now().Add(time.Duration(i-8) * time.Second)

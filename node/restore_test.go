@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -363,8 +364,10 @@ func (c lateClock) Now() time.Time {
 }
 
 func (b *backupTest) produceLarge(topic, letters string) {
+	noise := make([]byte, 900_000) // which packing does not shrink
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	for _, letter := range letters {
-		produce(b, b.client, topic, strings.Repeat(string(letter), 900_000))
+		produce(b, b.client, topic, string(letter)+string(noise))
 	}
 }
 
