@@ -118,6 +118,25 @@ func (t *fileTable) evict(f *file) error {
 	return err
 }
 
+// releaseDead frees the memory of dead files, which may wait long for a checkpoint (unlink_cost.go). It reports whether they would make half
+// of the spares. If many more were unlinked together, the excess would be removed, while the writer has to create and zero new files.
+func (t *fileTable) releaseDead(ids []uint32) (manySpares bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	full := 0
+	for _, id := range ids {
+		f := t.byID[id]
+		if f == nil || f.kind != format.FileWAL {
+			continue
+		}
+		f.releaseMemory()
+		if !t.spares.isShort(f.end) {
+			full++
+		}
+	}
+	return t.spares.max > 0 && 2*full >= t.spares.max
+}
+
 // limitSpares keeps a backlog of sorting from leaving more spares than the producers need.
 func (t *fileTable) limitSpares(needed int) {
 	t.mu.Lock()

@@ -28,7 +28,7 @@ const (
 	// maxSweepInterval is the longest time between two calls of sweep.
 	maxSweepInterval = time.Hour
 	maxSealDelay     = 15 * time.Second
-	// checkpointBytesPerSecond limits how often large checkpoints are written while space is plentiful.
+	// checkpointBytesPerSecond limits how often large checkpoints are written while space is plentiful, and the writer has spares.
 	checkpointBytesPerSecond = 1 << 20
 )
 
@@ -118,7 +118,8 @@ func (u *unlinker) runThrottled() error {
 	defer u.running.Unlock()
 	now := u.e.env.Clock.Now()
 	err := errors.Join(u.retryRemovals(), u.sealDeletions(u.sealDelay()), u.dropStale(now), u.sweep(now))
-	if now.Before(u.nextCheckpoint) && !u.e.disk.low.Load() {
+	manySpares := u.e.files.releaseDead(u.e.seal.dead())
+	if now.Before(u.nextCheckpoint) && !u.e.disk.low.Load() && !manySpares {
 		return err
 	}
 	return errors.Join(err, u.unlinkDead())

@@ -239,6 +239,40 @@ func TestCheckpointOfAnActiveLogIsSharedByManyFiles(t *testing.T) {
 	})
 }
 
+// After a large checkpoint, as of a million departed producers, the next one is not due for a long time.
+func TestFilesThatWaitForACheckpointTakeNoMemoryAndBecomeSpares(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		const fileBytes, spares = 256 << 10, 4
+		w := newWorld(t)
+		e := w.open(func(o *Options) {
+			o.MaintenanceInterval = 1 << 60
+			o.WALIO = WALDirect
+			o.FileBytes, o.RecycleBytes, o.RecentBytes = fileBytes, spares*fileBytes, 64*fileBytes
+		})
+		l := mustLog(t, e, topic(1, 0))
+		e.unlink.nextCheckpoint = w.clock.Now().Add(time.Hour)
+		killFile := func() *file {
+			f := e.files.lookup(position(e.write.publishedEnd.Load()).File())
+			must(t, l.AdvanceStart(mustAppend(t, l, spec{size: fileBytes * 7 / 8}).Last+1))
+			must(t, e.sealActive())
+			must(t, e.unlink.runThrottled())
+			return f
+		}
+		first := killFile()
+		if e.files.lookup(first.id) == nil {
+			t.Fatal("the file has not waited")
+		}
+		if !first.direct.Evicted(first.end) {
+			t.Error("the waiting file is still in the ring")
+		}
+		killFile()
+		if got := spareFiles(t, w); got != spares/2 {
+			t.Errorf("%d spares, want %d", got, spares/2)
+		}
+	})
+}
+
 func TestDeferredFilesAreUnlinkedAtDeadlineOrLowSpace(t *testing.T) {
 	t.Parallel()
 	for name, force := range map[string]func(*trickle){
