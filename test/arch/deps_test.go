@@ -33,7 +33,7 @@ var modules = map[string]struct {
 	"github.com/prometheus/client_golang":     {[]string{"admin/telemetry"}, "metrics; lower layers fire events"},
 	"github.com/zeebo/xxh3":                   {[]string{"controller", "groups/topics", "node/internal/replicacheck"}, "the hash that Kafka has in the records of groups; fingerprints of records and metadata"},
 	"github.com/google/pprof":                 {[]string{"admin/internal/profiles"}, "subtracting profiles"},
-	"github.com/twmb/avro":                    {[]string{"admin/schemas", "internal/schema/formats", "objstore/iceberg/internal"}, "values of Avro; 1.3 MB of the binary"},
+	"github.com/twmb/avro":                    {[]string{"admin/schemas", "internal/schema/formats", "objstore/iceberg/internal", "test/bench/compare"}, "values of Avro; 1.3 MB of the binary"},
 	"google.golang.org/protobuf":              {[]string{"admin/telemetry", "admin", "internal/schema/formats", "objstore/iceberg/internal/translate"}, "the wire format of what clients push, and of the admin API"},
 	"github.com/santhosh-tekuri/jsonschema":   {[]string{"internal/schema/formats"}, "compiles JSON Schemas and validates values"},
 	"connectrpc.com/connect":                  {[]string{"admin", "docs/examples", "admin/bench", "test/bench"}, "gRPC, gRPC-Web and Connect for the admin API"},

@@ -15,12 +15,12 @@ bench: build ## Benchmark against Apache Kafka, and write the table (ROWS=regexp
 
 .PHONY: bench-headline
 bench-headline: RESULTS := bin/results/headline/$(shell date +%Y%m%d-%H%M%S)
-bench-headline: ## Measure the README's table, and rewrite it unless LOADS or ARGS is set (idle Linux, root; ROUNDS=3, BEFORE=binary, NOISE=1, LOADS=stream, RESULTS=dir)
-	@rm -f '$(BIN)' && $(MAKE) --no-print-directory build # a binary that was just built has more resident pages, as after `make run`
+bench-headline: ## Measure the README's table, and rewrite it unless LOADS, BEFORE or ARGS is set (idle Linux, root; SAMPLES=files, ROUNDS=3, BEFORE=binary, STREAMBUS=binary, LOADS=lz4, RESULTS=dir)
+	@$(if $(STREAMBUS),,rm -f '$(BIN)' && $(MAKE) --no-print-directory build) # a binary that was just built has more resident pages, as after `make run`
 	@go build -o bin/ ./test/bench/compare ./test/bench/availability
-	@exec bin/compare -headline='$(or $(LOADS),default)' -streambus='$(BIN)' -before='$(BEFORE)' -results='$(RESULTS)' -disk=cloud \
-	  -rounds=$(or $(ROUNDS),3) -duration=30s $(if $(NOISE),-noise) $(ARGS)
-	@$(if $(LOADS)$(ARGS),,bin/compare -publish=. -results='$(RESULTS)')
+	@exec bin/compare -headline='$(or $(LOADS),default)' -streambus='$(or $(STREAMBUS),$(BIN))' -before='$(BEFORE)' -samples='$(SAMPLES)' \
+	  -results='$(RESULTS)' -disk=cloud -rounds=$(or $(ROUNDS),3) -duration=15s $(ARGS)
+	@$(if $(LOADS)$(BEFORE)$(ARGS),,bin/compare -publish=. -results='$(RESULTS)')
 
 .PHONY: bench-growth
 bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)

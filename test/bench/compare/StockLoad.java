@@ -1,12 +1,17 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.atomic.AtomicReference;
@@ -18,42 +23,94 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
+import org.apache.kafka.tools.ProducerPerformance;
 
 /**
- * Runs loads of Kafka's Java clients in one JVM, so that they are warm. Each input line has a load, a topic, milliseconds, a file with one
- * value per line, and the client's properties, separated by tabs. The response is a line with the figures in JSON, or with an error.
- * A line with "limit" and records per second slows the running stream down, and has no response.
+ * Runs loads of Kafka's Java clients in one JVM, so that they are warm. Each input line has a load, a topic, milliseconds and properties,
+ * separated by tabs. The response is a line with the figures in JSON, or with an error. The properties are the client's, and these:
+ *
+ * <ul>
+ * <li>load.values: a file with the values, each after its length in four bytes
+ * <li>load.max.bytes: the bytes of values that end a stream
+ * <li>load.flush: the producer flushes before it repeats the values
+ * <li>load.groups: so many consumer groups read a stream, which ends when they have all its records
+ * </ul>
  */
 public class StockLoad {
     static final long PACED_INTERVAL_NANOS = 100_000; // 10,000 records/s
     static final int PACED_WARM_UP_RECORDS = 5_000;
-    static final int RECORDS_PER_LIMIT_CHECK = 64;
-    static final long MAX_LIMIT_CREDIT_NANOS = 100_000_000; // a stream that was stalled catches up by this much
+    static final int REPLAY_CONSUMERS = 6;
+    static final int PERF_TEST_RECORD_BYTES = 500;
 
-    static byte[][] values;
-    static volatile double limit;
+    static final Map<String, byte[][]> valuesByFile = new HashMap<>();
 
     final String topic;
     final long nanos;
-    final long maxRecords;
+    final byte[][] values;
+    final long maxBytes;
+    final boolean flushes;
+    final int groups;
     final Map<String, Object> properties = new HashMap<>();
     final AtomicReference<Exception> failure = new AtomicReference<>();
+    final List<FutureTask<?>> tasks = new ArrayList<>();
     int sent;
+    long sentBytes;
+    volatile long groupRecords = Long.MAX_VALUE; // known when the stream has ended
 
     StockLoad(String[] fields) throws Exception {
         topic = fields[1];
         nanos = Long.parseLong(fields[2]) * 1_000_000;
-        if (values == null) {
-            values = Files.readAllLines(Path.of(fields[3])).stream().map(String::getBytes).toArray(byte[][]::new);
+        var own = new HashMap<String, String>();
+        for (String property : Arrays.copyOfRange(fields, 3, fields.length)) {
+            String[] parts = property.split("=", 2);
+            if (parts[0].startsWith("load.")) {
+                own.put(parts[0], parts[1]);
+            } else {
+                properties.put(parts[0], parts[1]);
+            }
         }
-        Arrays.stream(fields).skip(4).map(p -> p.split("=", 2)).forEach(p -> properties.put(p[0], p[1]));
-        var max = (String) properties.remove("load.max.records");
-        maxRecords = max == null ? Long.MAX_VALUE : Long.parseLong(max);
+        values = readValues(own.get("load.values"));
+        maxBytes = Long.parseLong(own.getOrDefault("load.max.bytes", "" + Long.MAX_VALUE));
+        flushes = own.containsKey("load.flush");
+        groups = Integer.parseInt(own.getOrDefault("load.groups", "0"));
+    }
+
+    static byte[][] readValues(String file) throws Exception {
+        if (!valuesByFile.containsKey(file)) {
+            var list = new ArrayList<byte[]>();
+            for (var in = ByteBuffer.wrap(Files.readAllBytes(Path.of(file))); in.hasRemaining(); in.get(list.getLast())) {
+                list.add(new byte[in.getInt()]);
+            }
+            valuesByFile.put(file, list.toArray(byte[][]::new));
+        }
+        return valuesByFile.get(file);
+    }
+
+    String run(String load) throws Exception {
+        try {
+            return switch (load) {
+                case "consume" -> consume();
+                case "perf-test" -> perfTest();
+                default -> produce(load);
+            };
+        } finally {
+            tasks.forEach(task -> task.cancel(true));
+        }
+    }
+
+    /** Runs work in a thread that does not outlast the load. */
+    <T> FutureTask<T> start(Callable<T> work) {
+        var task = new FutureTask<>(work);
+        tasks.add(task);
+        new Thread(task).start();
+        return task;
     }
 
     ProducerRecord<byte[], byte[]> next() throws Exception {
         checkSends();
-        return new ProducerRecord<>(topic, values[sent++ % values.length]);
+        byte[] value = values[sent++ % values.length];
+        sentBytes += value.length;
+        return new ProducerRecord<>(topic, value);
     }
 
     void checkSends() throws Exception {
@@ -71,17 +128,17 @@ public class StockLoad {
                 default -> stream(producer, load.equals("wait"));
             };
             checkSends();
-            return "{\"records\": " + sent + ", " + figures + "}";
+            return "{\"records\": " + sent + ", \"bytes\": " + sentBytes + ", " + figures + "}";
         }
     }
 
     String stream(KafkaProducer<byte[], byte[]> producer, boolean waits) throws Exception {
         Callback check = (metadata, e) -> failure.compareAndSet(null, e);
-        long began = System.nanoTime(), due = began, records = 0;
-        for (; records < maxRecords && System.nanoTime() - began < nanos; records++) {
-            if (records % RECORDS_PER_LIMIT_CHECK == 0) {
-                due = Math.max(due + (long) (RECORDS_PER_LIMIT_CHECK * 1e9 / limit), System.nanoTime() - MAX_LIMIT_CREDIT_NANOS);
-                sleepUntil(due);
+        var readers = startGroups();
+        long began = System.nanoTime(), records = 0;
+        for (; sentBytes < maxBytes && System.nanoTime() - began < nanos; records++) {
+            if (flushes && sent % values.length == 0) {
+                producer.flush();
             }
             var acknowledged = producer.send(next(), check);
             if (waits) {
@@ -89,7 +146,50 @@ public class StockLoad {
             }
         }
         producer.flush();
-        return rate(records, began);
+        checkSends();
+        long ended = System.nanoTime();
+        groupRecords = records;
+        for (var reader : readers) {
+            ended = Math.max(ended, reader.get());
+        }
+        return rate(records, ended - began);
+    }
+
+    /** Returns when a member of each group is at the end of the topic. Each task's result is the time when it had read the stream. */
+    List<FutureTask<Long>> startGroups() throws Exception {
+        var joined = new CountDownLatch(groups);
+        var readers = new ArrayList<FutureTask<Long>>();
+        while (readers.size() < groups) {
+            readers.add(start(() -> {
+                try (var consumer = newConsumer(Map.of("group.id", UUID.randomUUID().toString()))) {
+                    try {
+                        consumer.subscribe(List.of(topic));
+                        while (consumer.assignment().isEmpty()) {
+                            consumer.poll(Duration.ofMillis(20));
+                        }
+                        consumer.assignment().forEach(consumer::position);
+                    } finally {
+                        joined.countDown();
+                    }
+                    for (long records = 0; records < groupRecords; ) {
+                        records += consumer.poll(Duration.ofMillis(20)).count();
+                    }
+                    return System.nanoTime();
+                }
+            }));
+        }
+        joined.await();
+        return readers;
+    }
+
+    String perfTest() throws Exception {
+        long records = maxBytes / PERF_TEST_RECORD_BYTES;
+        var args = new ArrayList<>(List.of(
+            "--topic", topic, "--num-records", "" + records, "--record-size", "" + PERF_TEST_RECORD_BYTES, "--throughput", "-1", "--command-property"));
+        properties.forEach((name, value) -> args.add(name + "=" + value));
+        long began = System.nanoTime();
+        ProducerPerformance.main(args.toArray(String[]::new));
+        return "{\"records\": " + records + ", \"bytes\": " + records * PERF_TEST_RECORD_BYTES + ", " + rate(records, System.nanoTime() - began) + "}";
     }
 
     /** Latency counts from when a record is due, so a stall also counts for the records that it keeps from being sent. */
@@ -114,8 +214,8 @@ public class StockLoad {
 
     /** The consumer reads from the beginning at the producer's rate, so it lags by as long as the topic has been written. */
     String lagging(KafkaProducer<byte[], byte[]> producer) throws Exception {
-        var reading = new FutureTask<>(() -> {
-            try (var consumer = newConsumer()) {
+        var reading = start(() -> {
+            try (var consumer = newConsumer(Map.of())) {
                 var partitions = partitions(consumer);
                 consumer.assign(partitions);
                 consumer.beginningOffsets(partitions).forEach(consumer::seek);
@@ -129,42 +229,53 @@ public class StockLoad {
                 return "\"consumed\": " + records + ", \"poll micros\": " + inPoll / 1e3 / records;
             }
         });
-        new Thread(reading).start();
-        try {
-            return paced(producer) + ", " + reading.get();
-        } finally {
-            reading.cancel(true);
-        }
+        return paced(producer) + ", " + reading.get();
     }
 
-    KafkaConsumer<byte[], byte[]> newConsumer() {
-        return new KafkaConsumer<>(properties, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    KafkaConsumer<byte[], byte[]> newConsumer(Map<String, Object> more) {
+        var all = new HashMap<>(properties);
+        all.putAll(more);
+        return new KafkaConsumer<>(all, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }
 
     List<TopicPartition> partitions(KafkaConsumer<byte[], byte[]> consumer) {
         return consumer.partitionsFor(topic).stream().map(p -> new TopicPartition(topic, p.partition())).toList();
     }
 
-    /** Reads the whole topic, and does so again until the time is over. */
+    record Replay(long records, long began, long ended) {}
+
+    /** Reads the whole topic with several consumers, because one has only one fetch in flight for each broker, and one thread to parse it. */
     String consume() throws Exception {
-        try (var consumer = newConsumer()) {
-            var partitions = partitions(consumer);
-            var ends = consumer.endOffsets(partitions);
-            var starts = consumer.beginningOffsets(partitions);
-            consumer.assign(partitions);
-            long began = System.nanoTime(), records = 0;
-            do {
-                starts.forEach(consumer::seek);
-                while (partitions.stream().anyMatch(p -> consumer.position(p) < ends.get(p))) {
-                    records += consumer.poll(Duration.ofSeconds(1)).count();
+        var readers = new ArrayList<FutureTask<Replay>>();
+        while (readers.size() < REPLAY_CONSUMERS) {
+            int share = readers.size();
+            readers.add(start(() -> {
+                try (var consumer = newConsumer(Map.of())) {
+                    var partitions = partitions(consumer).stream().filter(p -> p.partition() % REPLAY_CONSUMERS == share).toList();
+                    var ends = consumer.endOffsets(partitions);
+                    consumer.assign(partitions);
+                    consumer.beginningOffsets(partitions).forEach(consumer::seek);
+                    long began = System.nanoTime(), records = 0;
+                    while (!consumer.paused().containsAll(partitions)) {
+                        records += consumer.poll(Duration.ofSeconds(1)).count();
+                        // A fetch at the end of a partition would wait for more records.
+                        consumer.pause(partitions.stream().filter(p -> consumer.position(p) >= ends.get(p)).toList());
+                    }
+                    return new Replay(records, began, System.nanoTime());
                 }
-            } while (System.nanoTime() - began < nanos);
-            return "{\"records\": " + records + ", " + rate(records, began) + "}";
+            }));
         }
+        long records = 0, began = Long.MAX_VALUE, ended = Long.MIN_VALUE;
+        for (var reader : readers) {
+            records += reader.get().records();
+            began = Math.min(began, reader.get().began());
+            ended = Math.max(ended, reader.get().ended());
+        }
+        return "{\"records\": " + records + ", " + rate(records, ended - began) + "}";
     }
 
-    static String rate(long records, long began) {
-        return "\"records/s\": " + records * 1e9 / (System.nanoTime() - began);
+    static String rate(long records, long nanos) {
+        return "\"records/s\": " + records * 1e9 / nanos;
     }
 
     static void sleepUntil(long due) {
@@ -177,13 +288,7 @@ public class StockLoad {
     static void readRequests(SynchronousQueue<String[]> requests) {
         try (var lines = new BufferedReader(new InputStreamReader(System.in))) {
             for (String line; (line = lines.readLine()) != null; ) {
-                String[] fields = line.split("\t");
-                if (fields[0].equals("limit")) {
-                    limit = Double.parseDouble(fields[1]);
-                } else {
-                    limit = Double.POSITIVE_INFINITY;
-                    requests.put(fields);
-                }
+                requests.put(line.split("\t"));
             }
         } catch (Exception e) {
             e.printStackTrace();
@@ -200,8 +305,7 @@ public class StockLoad {
         while (true) {
             String[] fields = requests.take();
             try {
-                var load = new StockLoad(fields);
-                responses.println(fields[0].equals("consume") ? load.consume() : load.produce(fields[0]));
+                responses.println(new StockLoad(fields).run(fields[0]));
             } catch (Exception e) {
                 responses.println(e.toString().replace('\n', ' '));
             }

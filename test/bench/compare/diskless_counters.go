@@ -20,6 +20,15 @@ type connection struct{ local, peer string }
 // socketLine matches a socket of `ss -tinpHO`, which omits counters that are zero.
 var socketLine = regexp.MustCompile(`(\S+) +(\S+) +users:\(\("[^"]*",pid=(\d+),(?:.* bytes_received:(\d+))?`)
 
+// listSockets returns the TCP sockets on the loopback address. A JVM's have its IPv6 form.
+func listSockets(ctx context.Context) (string, error) {
+	sockets, err := exec.CommandContext(ctx, "ss", "-tinpHO", "src", "127.0.0.1").Output()
+	if err != nil {
+		return "", fmt.Errorf("ss: %w", err)
+	}
+	return string(sockets), nil
+}
+
 // receivedBetween returns the payload received on each connection that has one of the processes at one end, and another at the other.
 func receivedBetween(sockets string, pids []int) map[connection]int64 {
 	owners := map[connection]int{}
@@ -48,12 +57,12 @@ type clusterCounters struct {
 }
 
 func (c storeCluster) counters(ctx context.Context) (r clusterCounters, err error) {
-	sockets, err := exec.CommandContext(ctx, "ss", "-tinpHO", "src", "127.0.0.1").Output()
+	sockets, err := listSockets(ctx)
 	if err != nil {
-		return r, fmt.Errorf("ss: %w", err)
+		return r, err
 	}
 	r.at = time.Now()
-	r.received = receivedBetween(string(sockets), c.pids())
+	r.received = receivedBetween(sockets, c.pids())
 	for i, p := range c.proxies {
 		r.store[i] = p.read()
 	}

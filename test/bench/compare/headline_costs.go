@@ -7,123 +7,167 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/streambus/streambus/admin/bench"
-	"github.com/streambus/streambus/internal/testing/clickstream"
 	"github.com/streambus/streambus/test/bench/internal/disk"
 )
 
-// Bytes are per node and per byte of the records' values. CPU is in microseconds on all nodes.
+// The figures, by their titles. Bytes are per node and per byte of the records' values. CPU is that of all nodes.
 const (
-	kernelCPU     = "CPU a record in kernel threads"
-	compilerCPU   = "CPU a record in the JIT, not counted"
-	machineIdle   = "idle share of the machine"
-	finishSeconds = "seconds to finish"
-	diskWritten   = "disk: written / byte"
-	diskRead      = "disk: read / byte"
-	diskTraffic   = "disk: written and read / byte"
-	peakDiskUse   = "disk: peak use / byte"
-	residentMB    = "resident MB"
+	kernelCPU    = "CPU per record in kernel threads, µs"
+	compilerCPU  = "CPU per record in the JIT, not counted, µs"
+	othersCPU    = "CPU of the idle systems, % of the machine"
+	machineIdle  = "Unused CPU, % of the machine"
+	producedRate = "Records/s until the last acknowledgement"
+	diskWritten  = "Bytes written per byte"
+	diskRead     = "Bytes read per byte"
+	diskHeld     = "Disk space held per byte"
+	logSize      = "Log size per byte"
+	replicated   = "Bytes sent to each follower per byte"
+	peakDiskUse  = "Highest disk use per byte"
+	residentMB   = "Memory of a node, MB"
+)
 
+const (
 	sortBacklogMetric = "streambus_log_sort_backlog_bytes"
 
 	// sortIdleTime is when an idle StreamBus has begun to sort the WAL files that were too few for a step.
 	sortIdleTime = 12 * time.Second
+	// settlePeriod is how long nodes must use no CPU to count as idle.
+	settlePeriod = 500 * time.Millisecond
 )
 
-// withCosts runs a producer on a new topic, and adds its costs to its figures.
-func (u *headlineRun) withCosts(ctx context.Context, y *system, load func() (values, error)) (v values, err error) {
-	err = y.replaceTopic(ctx, stockPartitions, false)
+// withCosts runs a producer on a new topic, and adds its costs to its figures. Its rate becomes the sustained one: the time to sort its
+// backlog counts, and the volume must be able to transfer its bytes.
+func (u *headlineRun) withCosts(ctx context.Context, y *system, load func() (values, error)) (values, error) {
+	err := y.createTopic(ctx)
 	if err != nil {
 		return nil, err
 	}
-	before, err := disk.TrafficOf(y.dirs())
+	before, err := y.counters(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var highest footprint
-	var writeBack time.Duration
-	run := func() (err error) {
-		idleShare := watchIdleShare()
-		v, err = load()
+	stop := every(ctx, 500*time.Millisecond, func() error { return highest.raise(y) })
+	v, err := u.withCPU(ctx, y, "produce", settlePeriod, func() (values, error) {
+		v, err := withIdleShare(load)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		v[machineIdle] = idleShare()
-		var took time.Duration
-		took, writeBack, err = y.finish(ctx)
-		v[finishSeconds] = took.Seconds()
-		return err
-	}
-	used, compiling, err := u.measureNodes(ctx, y, "produce", u.plan.idlePeriod(), func() error {
-		stop := every(ctx, 250*time.Millisecond, func() error { return highest.raise(y) })
-		return errors.Join(y.withSortedShare(ctx, &v, run), stop())
+		sorting, writeBack, err := y.finish(ctx)
+		v[producedRate] = v[recordsSec]
+		v[recordsSec] = v[recordCount] / (v[recordCount]/v[producedRate] + sorting.Seconds())
+		v[kernelCPU] = usage{kernel: writeBack}.microsPer(int64(v[recordCount]))
+		return v, err
 	})
-	after, trafficErr := disk.TrafficOf(y.dirs())
-	if err != nil || trafficErr != nil {
-		return nil, errors.Join(err, trafficErr)
+	err = errors.Join(err, stop())
+	if err != nil {
+		return nil, err
 	}
-	used.kernel += writeBack
-	addCPU(v, used, compiling)
-	stored := v[recordCount] * clickstream.MeanBytes * float64(len(y.racks))
-	traffic := after.Sub(before)
-	v[kernelCPU] = usage{kernel: used.kernel}.microsPer(int64(v[recordCount]))
-	v[diskWritten] = float64(traffic.Written) / stored
-	v[diskRead] = float64(traffic.Read) / stored
-	v[diskTraffic] = v[diskWritten] + v[diskRead]
-	v[peakDiskUse] = float64(highest.disk) / stored
-	v[residentMB] = mb(highest.resident) / float64(len(y.racks))
+	err = y.addBytes(ctx, v, before)
+	if err != nil {
+		return nil, err
+	}
+	nodes := float64(len(y.dirs))
+	v[peakDiskUse] = float64(highest.disk) / nodes / v[valueBytes]
+	v[residentMB] = mb(highest.resident) / nodes
+	if u.onCloudDisk() { // the page cache hides a backlog of write-back for longer than a round
+		diskBytesPerRecord := (v[diskWritten] + v[diskRead]) * v[valueBytes] / v[recordCount]
+		v[recordsSec] = min(v[recordsSec], disk.CloudBytesPerSecond/diskBytesPerRecord)
+	}
 	return v, nil
 }
 
-// withSortedShare adds the share of the bytes that StreamBus's first node has sorted to the figures that run sets.
-func (y *system) withSortedShare(ctx context.Context, v *values, run func() error) error {
-	if y.name == onKafka {
-		return run()
+// byteCounters are the kernel's, so that they mean the same for all systems.
+type byteCounters struct {
+	disks    disk.Traffic
+	received map[connection]int64 // from other nodes
+}
+
+func (y *system) counters(ctx context.Context) (byteCounters, error) {
+	disks, diskErr := disk.TrafficOf(y.dirs)
+	sockets, socketErr := listSockets(ctx)
+	return byteCounters{disks, receivedBetween(sockets, y.node.pids())}, errors.Join(diskErr, socketErr)
+}
+
+// addBytes adds the bytes since a reading to a producer's figures, and checks that the topic has its records.
+func (y *system) addBytes(ctx context.Context, v values, before byteCounters) error {
+	after, countersErr := y.counters(ctx)
+	records, stored, err := y.topicSize(ctx)
+	if err != nil || countersErr != nil {
+		return errors.Join(err, countersErr)
 	}
-	shares, err := y.node.turnover(ctx, run)
-	if err == nil {
-		(*v)[sortedShare] = shares[sortedShare]
+	if records != v[recordCount]+stockPartitions {
+		return fmt.Errorf("the topic has %.0f of %.0f records", records-stockPartitions, v[recordCount])
+	}
+	nodes, traffic := float64(len(y.dirs)), after.disks.Sub(before.disks)
+	v[diskWritten] = float64(traffic.Written) / nodes / v[valueBytes]
+	v[diskRead] = float64(traffic.Read) / nodes / v[valueBytes]
+	v[logSize] = stored / v[valueBytes]
+	for _, n := range y.node.nodes() {
+		held, heldErr := diskBytes(n.place.dir)
+		reserve, reserveErr := diskBytes(filepath.Join(n.place.dir, "data", "reserve"))
+		err = errors.Join(err, heldErr, reserveErr)
+		v[diskHeld] += float64(held-reserve) / nodes / v[valueBytes]
+	}
+	for c, n := range after.received {
+		v[replicated] += float64(n-before.received[c]) / (nodes - 1) / v[valueBytes]
+	}
+	if nodes > 1 && v[replicated] < 0.98*v[logSize] {
+		return fmt.Errorf("the open connections between the nodes carried %.0f%% of the log, so one was closed during the round", 100*v[replicated]/v[logSize])
 	}
 	return err
 }
 
-// measureNodes is meter.measure without the time of Kafka's JIT compilers, which a broker that has run for days no longer spends.
-func (u *headlineRun) measureNodes(ctx context.Context, y *system, phase string, idlePeriod time.Duration, work func() error) (used usage, compiling time.Duration, err error) {
-	used, err = u.meter.measure(ctx, phase, y.node.pids(), idlePeriod, func() error {
-		before := compilerTime(y.node.pids())
-		defer func() { compiling = compilerTime(y.node.pids()) - before }()
-		return work()
-	})
-	used.broker -= compiling
-	return used, compiling, err
-}
-
-func addCPU(v values, used usage, compiling time.Duration) {
-	v[cpuRecord] = used.microsPer(int64(v[recordCount]))
-	if compiling > 0 {
-		v[compilerCPU] = usage{broker: compiling}.microsPer(int64(v[recordCount]))
+// withCPU adds the CPU time of a system's nodes and of the kernel to the figures of some work, which may have put its own write-back in
+// kernelCPU. Kafka's JIT compilers do not count, because a broker that has run for days no longer needs them.
+func (u *headlineRun) withCPU(ctx context.Context, y *system, phase string, idlePeriod time.Duration, work func() (values, error)) (v values, err error) {
+	var others []int
+	for _, other := range u.clusters {
+		if other != y && other.node != nil {
+			others = append(others, other.node.pids()...)
+		}
 	}
+	began, compilerBefore := time.Now(), compilerTime(y.node.pids())
+	othersBefore, beforeErr := cpuTime(others)
+	used, err := u.meter.measure(ctx, phase, y.node.pids(), idlePeriod, func() (err error) {
+		v, err = work()
+		return err
+	})
+	othersAfter, afterErr := cpuTime(others)
+	err = errors.Join(err, beforeErr, afterErr)
+	if err != nil {
+		return nil, err
+	}
+	compiling, records := compilerTime(y.node.pids())-compilerBefore, int64(v[recordCount])
+	v[othersCPU] = 100 * (othersAfter - othersBefore).Seconds() / time.Since(began).Seconds() / float64(runtime.NumCPU())
+	v[compilerCPU] = usage{broker: compiling}.microsPer(records)
+	v[kernelCPU] += usage{kernel: used.kernel}.microsPer(records)
+	v[cpuRecord] = usage{broker: used.broker - compiling}.microsPer(records) + v[kernelCPU]
+	return v, nil
 }
 
-// finish waits for the sorting and the write-back that a load has left. It returns how long they took, and the CPU time that this process
-// spent on the write-back. It then also waits for the last few files, which StreamBus sorts only when producers have paused. Those count as
-// costs, but not as time, because they would not delay the next load.
-func (y *system) finish(ctx context.Context) (took, writeBack time.Duration, err error) {
+// finish waits for the sorting and the write-back that a load has left. It returns how long the sorting took, and the CPU time that this
+// process spent on the write-back. It then also waits for the last few files, which StreamBus sorts only when producers have paused. Those
+// count as costs, but not as time, because they would not delay the next load.
+func (y *system) finish(ctx context.Context) (sorting, writeBack time.Duration, err error) {
 	began := time.Now()
 	err = y.awaitSorting(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
+	sorting = time.Since(began)
 	reading, err := syncAndRead(nil)
-	took = time.Since(began)
 	if err == nil && y.name != onKafka {
-		err = errors.Join(pause(ctx, max(sortIdleTime-took, 0)), y.awaitSorting(ctx))
+		err = errors.Join(pause(ctx, max(sortIdleTime-time.Since(began), 0)), y.awaitSorting(ctx))
 	}
-	return took, reading.sync, err
+	return sorting, reading.sync, err
 }
 
 // awaitSorting returns when no step is due on any node. The last one may still run.
@@ -140,7 +184,7 @@ func (y *system) awaitSorting(ctx context.Context) error {
 			if backlog == 0 {
 				break
 			}
-			err = pause(ctx, 500*time.Millisecond) // each request costs the node CPU
+			err = pause(ctx, 200*time.Millisecond) // each request costs the node CPU
 			if err != nil {
 				return fmt.Errorf("%.0f MB are still unsorted: %w", backlog/1e6, err)
 			}
@@ -186,8 +230,8 @@ func every(ctx context.Context, interval time.Duration, sample func() error) (st
 	}
 }
 
-// watchIdleShare returns a function for the share of the processors' time that was unused since. A low share shows that they limit a rate.
-func watchIdleShare() func() float64 {
+// withIdleShare adds the share of the processors' time that was unused during a load. A low share shows that they limit its rate.
+func withIdleShare(load func() (values, error)) (values, error) {
 	read := func() (idle, total float64) {
 		text, _ := os.ReadFile("/proc/stat") // the nodes' CPU time fails without /proc
 		line, _, _ := strings.Cut(string(text), "\n")
@@ -202,8 +246,36 @@ func watchIdleShare() func() float64 {
 		return idle, total
 	}
 	idleBefore, totalBefore := read()
-	return func() float64 {
-		idle, total := read()
-		return (idle - idleBefore) / max(total-totalBefore, 1)
+	v, err := load()
+	if err != nil {
+		return nil, err
 	}
+	idle, total := read()
+	v[machineIdle] = 100 * (idle - idleBefore) / max(total-totalBefore, 1)
+	return v, nil
+}
+
+// compilerTime returns the CPU time of the JIT compiler threads of some processes.
+func compilerTime(pids []int) (total time.Duration) {
+	for _, pid := range pids {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
+		for _, thread := range threads {
+			stat, _ := os.ReadFile(thread) // a thread may have exited
+			total += compilerThreadTime(string(stat))
+		}
+	}
+	return total
+}
+
+// compilerThreadTime parses a thread's stat file, and returns 0 unless the thread is a JIT compiler.
+func compilerThreadTime(stat string) time.Duration {
+	const userField, systemField, tick = 11, 12, 10 * time.Millisecond
+	_, rest, _ := strings.Cut(stat, " CompilerThre) ") // the kernel truncates the name
+	fields := strings.Fields(rest)
+	if len(fields) <= systemField {
+		return 0
+	}
+	var user, system int64
+	_, _ = fmt.Sscan(fields[userField]+" "+fields[systemField], &user, &system)
+	return time.Duration(user+system) * tick
 }

@@ -3,10 +3,13 @@ package main
 // The loads of the headline.
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,47 +24,52 @@ import (
 )
 
 const (
-	failoverSeconds = "seconds without writes"
-	finishedRate    = "records/s until finished"
-	diskReadShare   = "read from disk / consumed"
-	laggingP99      = "lagging consumer: the producer's p99"
-	laggingPoll     = "lagging consumer: µs in poll a record"
-	laggingReads    = "lagging consumer: " + diskReadShare
-
-	uncompressed = "none"
+	failoverSeconds = "Longest gap between acknowledgements, s"
+	replayReads     = "Bytes read from disk per stored byte"
+	laggingP99      = "p99 beside the lagging consumer, ms"
+	laggingPoll     = "The consumer's time in `poll` per record, µs"
+	laggingReads    = "Bytes read from disk per byte consumed"
 )
 
 // roundFunc runs one round of a load.
 type roundFunc func(context.Context, *headlineRun, *system) (values, error)
 
 type headlineLoad struct {
-	name          string
-	run           roundFunc
-	large         bool // it runs on the large volume
-	ownCluster    bool // it has one round, without the system's nodes
-	omitsBaseline bool
+	name, title string
+	run         roundFunc
+	figures     []string // those of the manual
+	allPolicies bool     // otherwise only the first and the last of -systems run it
+	once        bool     // it has one pair, because its main figures do not depend on the machine's speed
+	ownCluster  bool     // it runs without the systems' nodes
+	// fill creates the topic that all rounds read. Without it, each round creates its own.
+	fill func(context.Context, *headlineRun, *system) error
 }
 
-// headlineLoads returns the loads in the order in which they run. The consumers read what the last stream has left. The replay follows the
-// other default loads because it restarts StreamBus.
+// headlineLoads returns the loads in the order in which they run, which is that of their importance.
 func headlineLoads() []headlineLoad {
-	loads := []headlineLoad{
-		{name: "idle", run: runIdle, ownCluster: true},
-		{name: "wait", run: runWaitingProducer},
-		{name: "latency", run: runLatency},
-		{name: "sustained", run: runSustained},
-		{name: "stream", run: runStream(uncompressed)},
-		{name: "sustained-large", run: runSustained, large: true},
-		{name: "stream-large", run: runStream(uncompressed), large: true},
-		{name: "consume", run: runConsumer(uncompressed)},
-		{name: "replay", run: runColdReplay},
+	sizes := []string{diskWritten, diskHeld, logSize, replicated}
+	costs := append([]string{recordsSec, cpuRecord, diskRead}, sizes...)
+	return []headlineLoad{
+		{
+			name: "sustained", title: "Sustained load", run: runSustained, allPolicies: true,
+			figures: slices.Concat(costs, []string{producedRate, peakDiskUse, residentMB, machineIdle, othersCPU}),
+		},
+		{
+			name: "replay", title: "Cold replay", run: runColdReplay, fill: fillForReplay, allPolicies: true,
+			figures: []string{recordsSec, cpuRecord, replayReads, machineIdle},
+		},
+		{name: "lz4", title: "A producer with `compression.type=lz4`", run: runVariant("compression.type=lz4"), figures: costs},
+		{name: "random", title: "Random values", run: runRandom, figures: costs},
+		{name: "groups", title: "Five consumer groups", run: runVariant("load.groups=5"), figures: costs},
+		{name: samplesLoad, title: "Sample", once: true, figures: sizes},
+		{name: "perf-test", title: "Kafka's `producer-perf-test`", run: runPerfTest, figures: costs},
+		{name: "librdkafka", title: "librdkafka", run: runKcat, figures: costs},
+		{name: "wait", title: "A producer that waits", run: runWaitingProducer, allPolicies: true, figures: []string{recordsSec}},
+		{name: "latency", title: "Latency at 10,000 records/s", run: runLatency, allPolicies: true, figures: []string{p50, p99}},
+		{name: "lagging", title: "A lagging consumer", run: runLagging, once: true, figures: []string{p99, laggingP99, laggingPoll, laggingReads}},
+		{name: "failover", title: "Failover after `kill -9`", run: runFailover, once: true, ownCluster: true, figures: []string{failoverSeconds}},
+		{name: "idle", title: "An empty node", run: runIdle, once: true, ownCluster: true, figures: []string{residentMB}},
 	}
-	for _, codec := range bench.Compressions[1:] {
-		loads = append(loads, headlineLoad{name: "stream-" + codec, run: runStream(codec)}, headlineLoad{name: "consume-" + codec, run: runConsumer(codec)})
-	}
-	return append(loads,
-		headlineLoad{name: "fleet", run: runFleet},
-		headlineLoad{name: "failover", run: runFailover, ownCluster: true, omitsBaseline: true})
 }
 
 func loadNames() (names []string) {
@@ -92,132 +100,147 @@ func runIdle(ctx context.Context, u *headlineRun, y *system) (_ values, err erro
 
 // produce runs a load of the Java producer on the system's topic.
 func (u *headlineRun) produce(ctx context.Context, y *system, load stockLoad, d time.Duration, properties ...string) (values, error) {
-	return u.runStock(ctx, load, y.target(), d, slices.Concat(properties, u.producer)...)
+	return u.runStock(ctx, load, y.target(), d, slices.Concat([]string{maxStreamBytes(u.streamBytes)}, properties, u.producer)...)
+}
+
+// sustain runs a stream at full speed, with all its costs.
+func (u *headlineRun) sustain(ctx context.Context, y *system, d time.Duration, properties ...string) (values, error) {
+	return u.withCosts(ctx, y, func() (values, error) { return u.produce(ctx, y, stockStream, d, properties...) })
+}
+
+func runSustained(ctx context.Context, u *headlineRun, y *system) (values, error) {
+	return u.sustain(ctx, y, u.duration)
+}
+
+// runVariant is a shorter runSustained with a property of the client.
+func runVariant(property string) roundFunc {
+	return func(ctx context.Context, u *headlineRun, y *system) (values, error) {
+		return u.sustain(ctx, y, u.duration*2/3, property)
+	}
+}
+
+func runRandom(ctx context.Context, u *headlineRun, y *system) (values, error) {
+	random := make([]byte, stockRecords*clickstream.MeanBytes)
+	_, _ = rand.Read(random) // it never fails
+	property, err := u.stockValues(ctx, "random", slices.Collect(slices.Chunk(random, clickstream.MeanBytes)))
+	if err != nil {
+		return nil, err
+	}
+	return runVariant(property)(ctx, u, y)
+}
+
+func runPerfTest(ctx context.Context, u *headlineRun, y *system) (values, error) {
+	return u.withCosts(ctx, y, func() (values, error) { return u.produce(ctx, y, stockPerfTest, 0, maxStreamBytes(u.streamBytes*2/3)) })
+}
+
+// runKcat repeats more events than librdkafka's queue holds, because its batches are large.
+func runKcat(ctx context.Context, u *headlineRun, y *system) (values, error) {
+	const events = 120_000
+	lines := append(bytes.Join(clickstream.Events(events), []byte("\n")), '\n')
+	passes := make([]io.Reader, max(int(u.streamBytes*2/3)/len(lines), 1))
+	for i := range passes {
+		passes[i] = bytes.NewReader(lines)
+	}
+	return u.withCosts(ctx, y, func() (values, error) {
+		cmd := exec.CommandContext(ctx, "kcat", "-P", "-b", y.node.place.address(0), "-t", y.topic)
+		cmd.Stdin = io.MultiReader(passes...)
+		cmd.Stderr = u.log
+		used, err := timeOnly(func() error { return child.Run(cmd) })
+		if err != nil {
+			return nil, fmt.Errorf("kcat: %w", err)
+		}
+		records := float64(len(passes) * events)
+		return values{recordCount: records, valueBytes: float64(len(passes) * (len(lines) - events)), recordsSec: records / used.elapsed.Seconds()}, nil
+	})
 }
 
 // runWaitingProducer reports no costs: it writes too little to start any background work, so they would be incomplete.
 func runWaitingProducer(ctx context.Context, u *headlineRun, y *system) (values, error) {
-	err := y.replaceTopic(ctx, stockPartitions, false)
+	err := y.createTopic(ctx)
 	if err != nil {
 		return nil, err
 	}
-	v, err := u.produce(ctx, y, stockWait, u.duration/5, "linger.ms=0")
-	return values{recordsSec: v[recordsSec]}, err
+	return u.produce(ctx, y, stockWait, u.duration/5, "linger.ms=0")
 }
 
-// runLatency measures the paced producer alone, and then beside a consumer that lags by that time.
 func runLatency(ctx context.Context, u *headlineRun, y *system) (values, error) {
-	return u.withCosts(ctx, y, func() (values, error) {
-		v, err := u.produce(ctx, y, stockPaced, u.lag)
-		if err != nil {
-			return nil, err
-		}
-		var lagging values
-		read, err := y.diskReads(func() (err error) {
-			lagging, err = u.produce(ctx, y, stockLagging, u.duration/3)
-			return err
-		})
-		v[recordCount] += lagging[recordCount]
-		v[laggingP99] = lagging[p99]
-		v[laggingPoll] = lagging["poll micros"]
-		v[laggingReads] = read / (max(lagging["consumed"], 1) * clickstream.MeanBytes)
-		return v, err
-	})
+	err := y.createTopic(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return u.produce(ctx, y, stockPaced, u.duration/3)
 }
 
-// stream fills the system's topic as fast as possible.
-func (u *headlineRun) stream(ctx context.Context, y *system, codec string) (values, error) {
-	v, err := u.produce(ctx, y, stockStream, u.duration, "compression.type="+codec, maxStreamBytes(u.streamBytes))
-	y.topic.codec = codec
-	y.topic.records = v[recordCount]
+// runLagging measures the paced producer alone, and then beside a consumer that lags by that time.
+func runLagging(ctx context.Context, u *headlineRun, y *system) (values, error) {
+	err := y.createTopic(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v, err := u.produce(ctx, y, stockPaced, u.lag)
+	if err != nil {
+		return nil, err
+	}
+	var lagging values
+	read, err := y.diskReads(func() (err error) {
+		lagging, err = u.produce(ctx, y, stockLagging, u.duration*2/3)
+		return err
+	})
+	v[laggingP99] = lagging[p99]
+	v[laggingPoll] = lagging["poll micros"]
+	v[laggingReads] = read / (lagging["consumed"] * clickstream.MeanBytes)
 	return v, err
 }
 
-// runStream measures the peak rate, at which a backlog may grow.
-func runStream(codec string) roundFunc {
-	return func(ctx context.Context, u *headlineRun, y *system) (values, error) {
-		v, err := u.withCosts(ctx, y, func() (values, error) { return u.stream(ctx, y, codec) })
-		if err != nil {
-			return nil, err
-		}
-		v[finishedRate] = v[recordCount] / (v[recordCount]/v[recordsSec] + v[finishSeconds])
-		return v, nil
-	}
-}
-
-// provideRecords runs a stream unless the system's topic is from one.
-func (u *headlineRun) provideRecords(ctx context.Context, y *system, codec string) error {
-	if y.topic.codec == codec {
-		return nil
-	}
-	err := y.replaceTopic(ctx, stockPartitions, false)
+// fillForReplay restarts StreamBus, because it keeps recent records in its own memory.
+func fillForReplay(ctx context.Context, u *headlineRun, y *system) error {
+	err := y.createTopic(ctx)
 	if err == nil {
-		_, err = u.stream(ctx, y, codec)
+		_, err = u.produce(ctx, y, stockStream, u.duration)
 	}
 	if err == nil {
 		_, _, err = y.finish(ctx)
 	}
-	return err
-}
-
-// runConsumer reads a stream's records repeatedly.
-func runConsumer(codec string) roundFunc {
-	return func(ctx context.Context, u *headlineRun, y *system) (values, error) {
-		err := u.provideRecords(ctx, y, codec)
-		if err != nil {
-			return nil, err
-		}
-		return u.consume(ctx, y, u.duration)
-	}
-}
-
-// consume reads the topic repeatedly, or once if d is 0.
-func (u *headlineRun) consume(ctx context.Context, y *system, d time.Duration) (v values, err error) {
-	used, compiling, err := u.measureNodes(ctx, y, "consume", 0, func() (err error) {
-		v, err = u.runStock(ctx, stockConsume, y.target(), d)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	if v[recordCount] < y.topic.records {
-		return nil, fmt.Errorf("the consumer read %.0f of %.0f records", v[recordCount], y.topic.records)
-	}
-	addCPU(v, used, compiling)
-	return v, nil
-}
-
-// runColdReplay reads a stream's records once, from the disk. StreamBus restarts, because it keeps recent records in its own memory.
-func runColdReplay(ctx context.Context, u *headlineRun, y *system) (v values, err error) {
-	err = u.provideRecords(ctx, y, uncompressed)
-	if err != nil {
-		return nil, err
-	}
-	if y.name != onKafka {
+	if err == nil && y.name != onKafka {
 		err = y.restart(ctx)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("restart: %w", err)
+	if err == nil {
+		_, err = u.runStock(ctx, stockConsume, y.target(), 0) // warms up the consumers and Kafka
 	}
-	syscall.Sync()
-	for _, n := range y.node.nodes() {
-		err = errors.Join(err, dropCaches(filepath.Join(n.place.dir, "data")))
-	}
+	return errors.Join(err, y.dropCaches(), y.awaitIdle(ctx))
+}
+
+// runColdReplay reads the topic once, from the disk.
+func runColdReplay(ctx context.Context, u *headlineRun, y *system) (v values, err error) {
+	records, stored, err := y.topicSize(ctx)
 	if err != nil {
 		return nil, err
 	}
 	read, err := y.diskReads(func() (err error) {
-		v, err = u.consume(ctx, y, 0)
+		v, err = u.withCPU(ctx, y, "consume", 0, func() (values, error) {
+			return withIdleShare(func() (values, error) { return u.runStock(ctx, stockConsume, y.target(), 0) })
+		})
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	v[diskReadShare] = read / (v[recordCount] * clickstream.MeanBytes)
-	if v[diskReadShare] < 0.75 {
-		return nil, fmt.Errorf("the replay was not cold: %.0f%% of it came from the disk", 100*v[diskReadShare])
+	if v[recordCount] != records {
+		return nil, fmt.Errorf("the consumers read %.0f of %.0f records", v[recordCount], records)
 	}
-	return v, nil
+	v[replayReads] = read / stored
+	if v[replayReads] < 0.9 {
+		return nil, fmt.Errorf("the replay was not cold: %.0f%% of the stored bytes came from the disk", 100*v[replayReads])
+	}
+	return v, errors.Join(y.dropCaches(), y.awaitIdle(ctx))
+}
+
+func (y *system) dropCaches() (err error) {
+	syscall.Sync()
+	for _, n := range y.node.nodes() {
+		err = errors.Join(err, dropCaches(filepath.Join(n.place.dir, "data")))
+	}
+	return err
 }
 
 // diskReads returns the bytes that the nodes read from their disks during some work.
@@ -246,53 +269,6 @@ func diskReadBytes(pids []int) (total int64, _ error) {
 		total += bytes
 	}
 	return total, nil
-}
-
-// runFleet needs one leader, because its clients connect to one broker.
-func runFleet(ctx context.Context, u *headlineRun, y *system) (values, error) {
-	err := y.replaceTopic(ctx, fleetPartitions, true)
-	if err != nil {
-		return nil, err
-	}
-	topic := fleetTopic(y.target())
-	topic.Offsets, err = y.endOffsets(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var used usage
-	options := u.fleetOptions(u.duration)
-	options.WarmUp = 2 * u.warmUp // the cluster's own warm-up has other requests
-	latencies, err := topic.Tail(ctx, options, func(work func() error) (err error) {
-		var writeBack time.Duration
-		used, _, err = u.measureNodes(ctx, y, "load", 0, func() error {
-			err := work()
-			if err == nil {
-				_, writeBack, err = y.finish(ctx)
-			}
-			return err
-		})
-		used.kernel += writeBack
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	used.elapsed = u.duration
-	return fleetValues(latencies, used)
-}
-
-func (y *system) endOffsets(ctx context.Context) (map[int32]int64, error) {
-	admin, err := y.node.place.admin()
-	if err != nil {
-		return nil, err
-	}
-	defer admin.Close()
-	listed, err := admin.ListEndOffsets(ctx, y.topic.name())
-	offsets := map[int32]int64{}
-	for _, o := range listed[y.topic.name()] {
-		offsets[o.Partition] = o.Offset
-	}
-	return offsets, errors.Join(err, listed.Error())
 }
 
 // runFailover has test/bench/availability kill the leader of three nodes.

@@ -1,6 +1,6 @@
 package main
 
-// The saved rounds of a headline run.
+// The saved pairs of a headline run.
 
 import (
 	"encoding/json"
@@ -8,66 +8,57 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
-const resultsFile = "headline.json"
+const (
+	resultsFile = "headline.json"
+
+	// maxOthersPercent is the share of the machine that the idle systems may use in a round that counts.
+	maxOthersPercent = 10
+)
 
 type headlineResults struct {
 	Conditions string
+	Systems    []string // the last is the reference of the ratios
+	Builds     []string // of the systems
 	SyncMillis float64
-	Builds     map[string]string // by system
-	Loads      map[string]*loadResult
+	WarmUps    []string          // how each ended
+	Loads      map[string][]pair // including the discarded ones
+
+	maxDrift float64
 }
 
-// loadResult has the rounds and the error of each system.
-type loadResult struct {
-	Rounds   map[string][]values
-	Failures map[string]string
+// pair has one round of each system of a load, which may be more than two.
+type pair struct {
+	Rounds map[string]values
+	Drift  float64 // how much longer its slowest calibration took than its fastest; 0 for a load that runs once
 }
 
-func loadHeadline(dir string) (*headlineResults, error) {
+func loadHeadline(dir string, maxDrift float64) (*headlineResults, error) {
 	text, err := os.ReadFile(filepath.Join(dir, resultsFile))
 	if err != nil {
 		return nil, err
 	}
-	r := new(headlineResults)
+	r := &headlineResults{maxDrift: maxDrift}
 	return r, json.Unmarshal(text, r)
 }
 
-// resumeHeadline returns the results that dir already has, so that a run can continue, or add loads, systems and rounds.
-func resumeHeadline(dir, conditions string) (*headlineResults, error) {
-	r, err := loadHeadline(dir)
+// resumeHeadline returns the results that dir already has, so that a run can continue, or add loads and pairs.
+func resumeHeadline(dir string, wanted headlineResults) (*headlineResults, error) {
+	r, err := loadHeadline(dir, wanted.maxDrift)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return &headlineResults{Conditions: conditions, Builds: map[string]string{}, Loads: map[string]*loadResult{}}, nil
+		wanted.Loads = map[string][]pair{}
+		return &wanted, nil
 	case err != nil:
 		return nil, fmt.Errorf("read the results in %s: %w", dir, err)
-	case r.Conditions != conditions:
+	case r.Conditions != wanted.Conditions:
 		return nil, fmt.Errorf("%s has results from different conditions; choose another directory:\n%s", dir, r.Conditions)
+	case !slices.Equal(r.Systems, wanted.Systems) || !slices.Equal(r.Builds, wanted.Builds):
+		return nil, fmt.Errorf("%s has results of other systems or binaries, %v with %v; choose another directory", dir, r.Systems, r.Builds)
 	}
 	return r, nil
-}
-
-// setBuild records the program of a system, and discards the results of any other. It reports whether there was another.
-func (r *headlineResults) setBuild(system, build string) (replaced bool) {
-	previous, known := r.Builds[system]
-	r.Builds[system] = build
-	if !known || previous == build {
-		return false
-	}
-	for _, result := range r.Loads {
-		delete(result.Rounds, system)
-		delete(result.Failures, system)
-	}
-	return true
-}
-
-// load returns the result of a load, which it adds if necessary.
-func (r *headlineResults) load(name string) *loadResult {
-	if r.Loads[name] == nil {
-		r.Loads[name] = &loadResult{Rounds: map[string][]values{}, Failures: map[string]string{}}
-	}
-	return r.Loads[name]
 }
 
 func (r *headlineResults) save(dir string) error {
@@ -83,19 +74,34 @@ func (r *headlineResults) save(dir string) error {
 	return os.Rename(file+".tmp", file)
 }
 
-func (r *loadResult) series(system, figure string) (rounds []float64) {
-	if r == nil {
-		return nil
-	}
-	for _, v := range r.Rounds[system] {
-		x, ok := v[figure]
-		if ok {
-			rounds = append(rounds, x)
+// accepted returns the pairs of a load in which the machine was steady, and the idle systems were idle.
+func (r *headlineResults) accepted(load string) []pair {
+	return slices.DeleteFunc(slices.Clone(r.Loads[load]), func(p pair) bool {
+		for _, v := range p.Rounds {
+			if v[othersCPU] > maxOthersPercent {
+				return true
+			}
 		}
-	}
-	return rounds
+		return p.Drift > r.maxDrift
+	})
 }
 
-func (r *headlineResults) series(row headlineRow, system string) []float64 {
-	return r.Loads[row.load].series(system, row.figure)
+// series returns a system's figure in each accepted pair, and its ratio to the reference's in that pair.
+func (r *headlineResults) series(load, figure, system string) (rounds, ratios []float64) {
+	const minReference = 0.01 // a smaller figure is noise in all units
+	for _, p := range r.accepted(load) {
+		x, ok := p.Rounds[system][figure]
+		if !ok {
+			continue
+		}
+		rounds = append(rounds, x)
+		reference := p.Rounds[r.Systems[len(r.Systems)-1]][figure]
+		if reference >= minReference {
+			ratios = append(ratios, x/reference)
+		}
+	}
+	if len(ratios) < len(rounds) {
+		ratios = nil
+	}
+	return rounds, ratios
 }

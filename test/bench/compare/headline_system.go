@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,70 +13,64 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/test/bench/internal/container"
-	"github.com/streambus/streambus/test/bench/internal/disk"
 )
 
-// kafkaTuning lets the kernel size the socket buffers, as it does for StreamBus. Kafka's defaults are fixed at 100 KB or less.
-const kafkaTuning = "socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n"
+// kafkaTuning lets the kernel size the socket buffers, as it does for StreamBus. Kafka's defaults are fixed at 100 KB or less. It also keeps an
+// idle controller from writing to the shared volumes twice a second.
+const kafkaTuning = "socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\nmetadata.max.idle.interval.ms=0\n"
 
 // kafkaTuningOptions give the heap huge pages. The compiler threads stay, because their CPU time would vanish with them.
 var kafkaTuningOptions = []string{"-XX:+UseTransparentHugePages", "-XX:-UseDynamicNumberOfCompilerThreads"}
 
-// rack has the disk and the memory of one node. The systems use it in turn.
-type rack struct {
-	dir       string
-	container *container.Container // nil without a limit
-}
-
-// system is a column of the headline.
+// system is a column of the headline. The systems share the racks' disks, but not their containers.
 type system struct {
-	name            string
+	name, build     string
 	settings        settings // with its binary and overrides
 	kafkaProperties []string
-	racks           []rack
-	volume          disk.Volume // zero unless the disks are simulated
-	node            *running    // the first one; nil until a load needs it, and after a failure
-	topic           roundTopic
-	releasePages    func() // of keepPagesPresent; nil while the system is stopped
+	dirs            []string               // by rack
+	containers      []*container.Container // by rack; each is nil without a limit
+	node            *running               // the first one; nil until a load needs it, and after a failure
+	topic           string                 // its only one, with the default configuration; empty between rounds
+	topics          int                    // so far
 }
 
-// roundTopic is the only topic of a system. It has the default configuration, so it keeps all records.
-type roundTopic struct {
-	number     int // 0 before the first
-	partitions int32
-	codec      string // set once a stream has filled it
-	records    float64
-}
-
-func (t roundTopic) name() string { return fmt.Sprint("events-", t.number) }
-
-// build identifies the program that the system runs.
-func (y *system) build() (string, error) {
-	if y.name == onKafka {
-		return kafkaVersion, nil
+func (h headlinePlan) newSystem(s settings, name string) (*system, error) {
+	y := &system{name: name, build: kafkaVersion, kafkaProperties: h.kafka, dirs: h.nodeDirs, containers: make([]*container.Container, h.racks)}
+	y.settings, _ = s.forSide(name)
+	y.settings.dir = h.nodeDirs[0]
+	if name != onKafka {
+		binary, err := os.ReadFile(y.settings.streambus)
+		if err != nil {
+			return nil, err
+		}
+		y.build = fmt.Sprintf("%.6x", sha256.Sum256(binary))
 	}
-	binary, err := os.ReadFile(y.settings.streambus)
-	return fmt.Sprintf("%x", sha256.Sum256(binary)), err
-}
-
-func (y *system) dirs() (dirs []string) {
-	for _, r := range y.racks {
-		dirs = append(dirs, r.dir)
+	for i := 0; i < h.racks && h.containerMiB > 0; i++ {
+		var err error
+		y.containers[i], err = container.New(h.containerMiB << 20)
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("create a memory cgroup (run as root, or with -container=0): %w", err), y.remove())
+		}
 	}
-	return dirs
+	return y, nil
 }
 
-func (y *system) policy() string {
-	return strings.TrimSuffix(strings.TrimPrefix(y.name, earlier), twinSuffix)
+// remove stops the system for good.
+func (y *system) remove() error {
+	err := y.stop(false)
+	for _, c := range y.containers {
+		err = errors.Join(err, c.Remove())
+	}
+	return err
 }
+
+func (y *system) policy() string { return strings.TrimPrefix(y.name, earlier) }
 
 // properties are the same for Kafka and StreamBus.
 func (y *system) properties(p place) string {
@@ -85,7 +80,9 @@ listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICAT
 inter.broker.listener.name=REPLICATION
 broker.rack=rack-%[4]d
 min.insync.replicas=%[5]d
-`, p.address(0), p.address(1), p.address(3), p.nodeID, len(y.racks)/2+1)
+offsets.topic.replication.factor=%[6]d
+%[7]s
+`, p.address(0), p.address(1), p.address(3), p.nodeID, len(y.dirs)/2+1, len(y.dirs), noJoinDelay)
 }
 
 func (y *system) writeProperties(ctx context.Context, s settings, p place) error {
@@ -104,75 +101,76 @@ func (y *system) command(s settings, p place) *exec.Cmd {
 		cmd = kafkaCommand(s, p)
 		cmd.Args = slices.Insert(cmd.Args, 1, kafkaTuningOptions...)
 	}
-	return y.racks[p.nodeID-1].container.Wrap(cmd)
+	return y.containers[p.nodeID-1].Wrap(cmd)
 }
 
 func (y *system) start(ctx context.Context) (err error) {
-	y.node, err = subject{prepare: y.writeProperties, command: y.command}.startCluster(ctx, y.settings, y.dirs()...)
+	y.node, err = subject{prepare: y.writeProperties, command: y.command}.startCluster(ctx, y.settings, y.dirs...)
 	return err
 }
 
-func (y *system) target() bench.Target { return y.node.target(y.topic.name(), y.topic.partitions) }
+func (y *system) target() bench.Target { return y.node.target(y.topic, stockPartitions) }
 
-// replaceTopic gives the system an empty topic, and returns when the nodes are idle. With oneLeader, the first node leads all partitions.
-func (y *system) replaceTopic(ctx context.Context, partitions int32, oneLeader bool) error {
-	const idlePeriod = 500 * time.Millisecond
-	_, err := usageOf(ctx, y.node.pids(), idlePeriod, func() (err error) {
-		if y.topic.number > 0 {
-			err = y.deleteTopic(ctx)
-		}
-		y.topic = roundTopic{number: y.topic.number + 1, partitions: partitions}
-		if err == nil && oneLeader {
-			err = y.createOnFirstNode(ctx)
-		}
-		if err != nil {
-			return err
-		}
-		_, err = y.node.load(ctx, y.topic.name(), partitions, createTopic)
+// createTopic gives the system a topic with one record in each partition, and returns when the nodes are idle.
+func (y *system) createTopic(ctx context.Context) error {
+	y.topics++
+	y.topic = fmt.Sprint("events-", y.topics)
+	_, err := y.node.load(ctx, y.topic, stockPartitions, createTopic)
+	if err != nil {
 		return err
-	})
-	return err
+	}
+	return y.awaitIdle(ctx)
 }
 
-// deleteTopic returns when the nodes have freed the topic's space.
+// deleteTopic returns when the nodes have freed the space of the system's topic, if it has one, and are idle.
 func (y *system) deleteTopic(ctx context.Context) error {
 	const maxLeftBytes = 300 << 20 // StreamBus keeps its open WAL file and its reserve
+	if y.topic == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, roundGrace)
+	defer cancel()
 	err := bench.DeleteTopic(ctx, y.target())
 	for _, n := range y.node.nodes() {
-		if err != nil {
-			return err
+		if err == nil {
+			err = until(ctx, func() (bool, error) {
+				kafkaDirs, _ := filepath.Glob(filepath.Join(n.place.dir, "data", y.topic+"-*")) // the pattern is valid
+				left, err := diskBytes(n.place.dir)
+				return left <= maxLeftBytes && len(kafkaDirs) == 0, err
+			})
 		}
-		err = until(ctx, func() (bool, error) {
-			kafkaDirs, _ := filepath.Glob(filepath.Join(n.place.dir, "data", y.topic.name()+"-*")) // the pattern is valid
-			left, err := diskBytes(n.place.dir)
-			return left <= maxLeftBytes && len(kafkaDirs) == 0, err
-		})
 	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("delete the topic of %s: %w", y.name, err), y.stop(true))
+	}
+	y.topic = ""
+	return y.awaitIdle(ctx)
+}
+
+// awaitIdle also lets Kafka's JIT compilers empty their queues.
+func (y *system) awaitIdle(ctx context.Context) error {
+	_, err := usageOf(ctx, y.node.pids(), settlePeriod, func() error { return nil })
 	return err
 }
 
-// createOnFirstNode creates the topic so that the first node leads all its partitions.
-func (y *system) createOnFirstNode(ctx context.Context) error {
-	client, err := y.node.place.client()
+// topicSize returns the records of the topic, and the bytes of their batches as the average node stores them.
+func (y *system) topicSize(ctx context.Context) (records, stored float64, _ error) {
+	admin, err := y.node.place.admin()
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
-	defer client.Close()
-	var replicas []int32
-	for _, n := range y.node.nodes() {
-		replicas = append(replicas, int32(n.place.nodeID))
+	defer admin.Close()
+	ends, endsErr := admin.ListEndOffsets(ctx, y.topic)
+	ends.Each(func(o kadm.ListedOffset) { records += float64(o.Offset) })
+	nodes, dirsErr := admin.DescribeAllLogDirs(ctx, nil)
+	for _, dirs := range nodes {
+		dirs.EachPartition(func(p kadm.DescribedLogDirPartition) {
+			if p.Topic == y.topic {
+				stored += float64(p.Size) / float64(len(y.dirs))
+			}
+		})
 	}
-	t := kmsg.CreateTopicsRequestTopic{Topic: y.topic.name(), NumPartitions: -1, ReplicationFactor: -1}
-	for p := range y.topic.partitions {
-		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	return records, stored, errors.Join(endsErr, ends.Error(), dirsErr)
 }
 
 // restart restarts one node after the other, and returns when the preferred replicas lead again and nothing is left to sort.
@@ -204,7 +202,7 @@ func (y *system) awaitPreferredLeaders(ctx context.Context, n *running) error {
 	}
 	defer client.Close()
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(y.topic.name())}}
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(y.topic)}}
 	return until(ctx, func() (bool, error) {
 		_, _ = kadm.NewClient(client).ElectLeaders(ctx, kadm.ElectPreferredReplica, nil) // the metadata shows the result
 		resp, err := req.RequestWith(ctx, client.SeedBrokers()[0])
@@ -221,12 +219,8 @@ func (y *system) stop(failed bool) (err error) {
 	if y.node != nil {
 		err = y.node.stop(failed)
 	}
-	if y.releasePages != nil {
-		y.releasePages()
-	}
 	y.node = nil
-	y.releasePages = nil
-	y.topic = roundTopic{}
+	y.topic = ""
 	return err
 }
 

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,26 +25,20 @@ func newCheckout(t *testing.T) string {
 	return dir
 }
 
-// madeUpRun has these rounds of each system for all figures.
-func madeUpRun(rounds map[string][]float64) *headlineResults {
-	r := &headlineResults{Conditions: "conditions", SyncMillis: 1, Builds: map[string]string{}, Loads: map[string]*loadResult{}}
-	for _, row := range headlineRows {
-		result := r.load(row.load)
-		for system, series := range rounds {
-			r.Builds[system] = "first"
-			for i, x := range series {
-				if i == len(result.Rounds[system]) {
-					result.Rounds[system] = append(result.Rounds[system], values{})
-				}
-				result.Rounds[system][i][row.figure] = x
+// madeUpRun has these pairs for all figures of all loads. Each has the figure of StreamBus, that of Kafka, and the drift.
+func madeUpRun(pairs ...[3]float64) *headlineResults {
+	r := &headlineResults{Conditions: "conditions", Systems: strings.Split(publishedSystems, ","), Builds: []string{"a", "a", "b"}, Loads: map[string][]pair{}}
+	for _, l := range headlineLoads() {
+		for _, p := range pairs {
+			rounds := map[string]values{onAlways: {}, onKafka: {}}
+			for _, figure := range slices.DeleteFunc(slices.Clone(l.figures), func(figure string) bool { return figure == othersCPU }) {
+				rounds[onAlways][figure] = p[0]
+				rounds[onKafka][figure] = p[1]
 			}
+			r.Loads[l.name] = append(r.Loads[l.name], pair{rounds, p[2]})
 		}
 	}
 	return r
-}
-
-func completeRounds() map[string][]float64 {
-	return map[string][]float64{onKafka: {1234, 1100, 1900, 1251, 1000}, onAdaptive: {2, 2, 2, 2, 2}, onAlways: {95, 95, 95, 80, 95}}
 }
 
 func savedRun(t *testing.T, r *headlineResults) string {
@@ -70,42 +62,34 @@ func TestTwoDigits(t *testing.T) {
 	}
 }
 
-func TestNoiseOutlastsTheRunThatMeasuredIt(t *testing.T) {
+func TestRatiosAreTakenWithinSteadyPairs(t *testing.T) {
 	checkout := newCheckout(t)
-	withTwin, later := completeRounds(), completeRounds()
-	withTwin[onTwin] = []float64{105, 105, 105, 120, 105}
-	later[onKafka] = slices.Repeat([]float64{1500}, 5)
-	later[onAdaptive] = slices.Repeat([]float64{6}, 5)
-	first, second := savedRun(t, madeUpRun(withTwin)), savedRun(t, madeUpRun(later))
-	for _, step := range []struct{ run, readme, manual string }{
-		{first, "| Failover after `kill -9`, s | 95 | **2.0** | 1,200 |\n" + headlineEnd + "after\n", "| 95 (80 to 95) | 2.0 (2.0 to 2.0) | 1,200 (1,000 to 1,900) | 10% (40%) |\n"},
-		{second, "| Cold replay, records/s | 95 | 6.0 | **1,500** |\n", "| 6.0 (6.0 to 6.0) | 1,500 (1,500 to 1,500) | 10% (40%) |\n"},
-	} {
-		if err := publishHeadline(checkout, step.run); err != nil {
-			t.Fatal(err)
-		}
-		if got := readPage(checkout, readmePath); !strings.Contains(got, step.readme) {
-			t.Errorf("no %q in\n%s", step.readme, got)
-		}
-		if got := readPage(checkout, manualPath); strings.Count(got, step.manual) != len(headlineRows) {
-			t.Errorf("want %q in each row of\n%s", step.manual, got)
-		}
+	run := madeUpRun([3]float64{20, 10, 0}, [3]float64{30, 30, 0.15}, [3]float64{80, 40, 0.1}, [3]float64{900, 1, 0.16})
+	if err := publishHeadline(checkout, savedRun(t, run), 0.15); err != nil {
+		t.Fatal(err)
 	}
-	var diff strings.Builder
-	const want = "| 95, 95: 0.0% | 2.0, 6.0: 100.0% ** | 1,200, 1,500: 19.5% * | 10% (40%) |"
-	if err := diffHeadlines(&diff, checkout, first, second); err != nil || !strings.Contains(diff.String(), want) {
-		t.Errorf("%v; no %q in\n%s", err, want, &diff)
+	for _, want := range [][2]string{
+		{readmePath, "| Sustained records/s | **30** | 30 | 2.0 |\n"},
+		{readmePath, "| Failover after `kill -9`, s | 30 | **30** | 2.0 |\n" + headlineEnd + "after\n"},
+		{manualPath, "### Random values\n| 3 pairs, and 1 discarded | `always` | Kafka | `always` / Kafka |\n"},
+		{manualPath, "| Records/s | 30 (20 to 80) | 30 (10 to 40) | 2.0 (1.0 to 2.0) |\n"},
+	} {
+		if got := readPage(checkout, want[0]); !strings.Contains(got, want[1]) {
+			t.Errorf("no %q in\n%s", want[1], got)
+		}
 	}
 }
 
 func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
-	for want, spoil := range map[string]func(*loadResult){
-		"stream needs a round on kafka": func(r *loadResult) { delete(r.Rounds, onKafka) },
-		"stream failed on always":       func(r *loadResult) { r.Failures = map[string]string{onAlways: "timeout"} },
+	for want, spoil := range map[string]func(*headlineResults){
+		"lz4 was not measured":               func(r *headlineResults) { delete(r.Loads, "lz4") },
+		"all pairs of lz4 were discarded":    func(r *headlineResults) { r.Loads["lz4"][0].Drift = 0.2 },
+		"all pairs of groups were discarded": func(r *headlineResults) { r.Loads["groups"][0].Rounds[onKafka][othersCPU] = 11 },
+		"not of always,adaptive,kafka":       func(r *headlineResults) { r.Systems = strings.Split(baselineSystems, ",") },
 	} {
-		checkout, r := newCheckout(t), madeUpRun(completeRounds())
-		spoil(r.Loads["stream"])
-		if err := publishHeadline(checkout, savedRun(t, r)); err == nil || !strings.Contains(err.Error(), want) {
+		checkout, r := newCheckout(t), madeUpRun([3]float64{1, 2, 0})
+		spoil(r)
+		if err := publishHeadline(checkout, savedRun(t, r), 0.15); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		if readPage(checkout, readmePath) != unpublished || readPage(checkout, manualPath) != unpublished {
@@ -115,88 +99,83 @@ func TestHeadlineIsPublishedOnlyFromCompleteRuns(t *testing.T) {
 }
 
 func TestRunsUnderDifferentConditionsAreNotMixed(t *testing.T) {
-	dir := savedRun(t, madeUpRun(completeRounds()))
-	if r, err := resumeHeadline(dir, "conditions"); err != nil || r.Loads["stream"] == nil {
+	dir := savedRun(t, madeUpRun([3]float64{1, 2, 0}))
+	if r, err := resumeHeadline(dir, *madeUpRun()); err != nil || r.Loads["lz4"] == nil {
 		t.Errorf("got %v, %v", r, err)
 	}
-	if _, err := resumeHeadline(dir, "another disk"); err == nil {
-		t.Error("the results were resumed")
+	otherDisk, otherBinary := madeUpRun(), madeUpRun()
+	otherDisk.Conditions = "another disk"
+	otherBinary.Builds[0] = "c"
+	for _, wanted := range []*headlineResults{otherDisk, otherBinary} {
+		if _, err := resumeHeadline(dir, *wanted); err == nil {
+			t.Errorf("resumed with %+v", wanted)
+		}
 	}
 }
 
-func TestARunMeasuresOnlyWhatIsMissing(t *testing.T) {
+// Each step is a run that needs two pairs. Its rounds are the systems' names, in order.
+func TestPairsAlternateAndAreRepeatedWithinLimits(t *testing.T) {
 	dir := t.TempDir()
-	binary := filepath.Join(dir, "streambus")
-	for i, step := range []struct{ build, fails, interrupts, ran, err string }{
-		{build: "first", fails: "a", interrupts: "c", ran: "abc", err: "a failed on always: broken"},
-		{build: "first", ran: "acd"},
-		{build: "first", ran: ""},
-		{build: "second", ran: "abcd"},
+	for i, step := range []struct {
+		unsteady   int // pairs at the start
+		repeatTime time.Duration
+		fails      bool
+		rounds     string
+		err        string
+	}{
+		{unsteady: 9, repeatTime: time.Hour, rounds: "akbbkaakbbka", err: "only 0 of 2 pairs"},
+		{unsteady: 1, rounds: "akbbka", err: "only 1 of 2 pairs"},
+		{fails: true, rounds: "a", err: "load: a: broken"},
+		{unsteady: 1, repeatTime: time.Hour, rounds: "akbbka"},
+		{rounds: ""},
 	} {
-		saved, err := resumeHeadline(dir, "conditions")
-		err = errors.Join(err, os.WriteFile(binary, []byte(step.build), 0o600))
+		saved, err := resumeHeadline(dir, headlineResults{maxDrift: 0.15})
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, interrupt := context.WithCancel(t.Context())
-		defer interrupt()
-		ran := ""
-		var loads []headlineLoad
-		for _, name := range []string{"a", "b", "c", "d"} {
-			loads = append(loads, headlineLoad{name: name, ownCluster: true, run: func(context.Context, *headlineRun, *system) (values, error) {
-				ran += name
-				if name == step.interrupts {
-					interrupt()
-				}
-				if name == step.fails {
-					return nil, errors.New("broken")
-				}
-				return values{p99: 1}, nil
-			}})
+		rounds := ""
+		u := &headlineRun{suite: suite{settings: settings{log: io.Discard, rounds: 2, results: dir}}, saved: saved}
+		u.repeatTime = step.repeatTime
+		u.clusters = []*system{{name: "a"}, {name: "b"}, {name: "k"}}
+		u.calibrate = func() time.Duration {
+			if len(rounds)%3 == 1 && len(rounds)/3 < step.unsteady {
+				return 116
+			}
+			return 100
 		}
-		u := &headlineRun{suite: suite{settings: settings{log: io.Discard, rounds: 3, results: dir}}, saved: saved}
-		err = u.measureSystem(ctx, &system{name: onAlways, settings: settings{streambus: binary}}, loads)
-		if ran != step.ran || fmt.Sprint(err) != cmp.Or(step.err, "<nil>") {
-			t.Errorf("run %d measured %q, want %q: %v", i, ran, step.ran, err)
-		}
-		if step.err == "" && len(saved.load("a").Failures) > 0 {
-			t.Errorf("run %d kept the failure", i)
+		l := headlineLoad{name: "load", ownCluster: true, allPolicies: true, run: func(_ context.Context, _ *headlineRun, y *system) (values, error) {
+			rounds += y.name
+			if step.fails {
+				return nil, errors.New("broken")
+			}
+			return values{p99: 1}, nil
+		}}
+		err = u.measureLoad(t.Context(), l)
+		if rounds != step.rounds || (err == nil) != (step.err == "") || !strings.Contains(fmt.Sprint(err), step.err) {
+			t.Errorf("run %d measured %q, want %q; got %v, want %q", i, rounds, step.rounds, err, step.err)
 		}
 	}
 }
 
-// The simulated node sorts at a fixed rate in whole files, and has no capacity for that beyond what the producer leaves of the disk.
-func TestSustainedRateIsThatOfTheSlowestStage(t *testing.T) {
-	const fileBytes, step = 50e6, 10 * time.Millisecond
-	for name, tc := range map[string]struct{ producer, sorting, disk, want float64 }{
-		"producer":              {producer: 70e6, sorting: 200e6, disk: 500e6, want: 70e6},
-		"sorting":               {producer: 150e6, sorting: 60e6, disk: 500e6, want: 60e6},
-		"sorting, by a little":  {producer: 66e6, sorting: 60e6, disk: 500e6, want: 60e6},
-		"disk":                  {producer: 90e6, sorting: 200e6, disk: 125e6, want: 62.5e6},
-		"disk, fully saturated": {producer: 125e6, sorting: 200e6, disk: 125e6, want: 62.5e6},
-	} {
-		var samples []backlogSample
-		var appended, sorted float64
-		limit := math.Inf(1)
-		for now := step; now <= 30*time.Second; now += step {
-			rate := min(tc.producer, limit)
-			appended += rate * step.Seconds()
-			sealed := appended - math.Mod(appended, fileBytes)
-			sorted = min(sorted+min(tc.sorting, tc.disk-rate)*step.Seconds(), sealed)
-			if now%backlogInterval == 0 {
-				backlog := sealed - (sorted - math.Mod(sorted, fileBytes))
-				samples = append(samples, backlogSample{now.Seconds(), appended, backlog, backlog})
-				limit = producerLimit(samples)
-			}
-		}
-		got, err := sustainedRate(samples)
-		if err != nil || math.Abs(got/tc.want-1) > 0.04 {
-			t.Errorf("limited by the %s: got %.1f MB/s, want %.1f: %v", name, got/1e6, tc.want/1e6, err)
+func TestWarmUpEndsWhenTheRateStopsRising(t *testing.T) {
+	rates := []float64{50, 75, 74, 77, 82, 107, 100, 109, 108}
+	for passes := range len(rates) + 1 {
+		if isSteady(rates[:passes]) != (passes == len(rates)) {
+			t.Errorf("%v: steady is %t", rates[:passes], isSteady(rates[:passes]))
 		}
 	}
-	_, err := sustainedRate(make([]backlogSample, 3))
-	if err == nil {
-		t.Error("three samples gave a rate")
+}
+
+func TestSamplesHaveEachRecordOnce(t *testing.T) {
+	file, long := filepath.Join(t.TempDir(), "sample"), strings.Repeat("x", minSampleBytes/2)
+	for text, want := range map[string]int{long + "a\n" + long + "b\n\n" + long + "a\n": 2, long + "\n" + long + "\n" + long: 0} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		records, err := readSample(file)
+		if len(records) != want || (err != nil) != (want == 0) {
+			t.Errorf("got %d records, want %d: %v", len(records), want, err)
+		}
 	}
 }
 

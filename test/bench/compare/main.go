@@ -66,13 +66,13 @@ func main() {
 	nodes := flag.String("nodes", "", "put clusters of these comma-separated sizes through faults and operations, and print the costs per node")
 	flag.StringVar(&subjects, "subjects", strings.Join(subjectNames(), ","), "what to compare, of "+strings.Join(subjectNames(), ", "))
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
-	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka; -headline: as further columns")
+	flag.StringVar(&s.before, "before", "", "-targets, -headline: the baseline's binary, to compare with instead of Kafka")
 	flag.StringVar(&s.bucket, "bucket", "", "-targets: the binary of the object store; empty: built from this checkout")
 	flag.StringVar(&s.jars, "jars", kafkajars.DefaultDir(), "directory of Kafka's jars; filled by Maven if it is empty")
 	flag.StringVar(&s.dir, "dir", os.TempDir(), "where the brokers keep their data while they run: the disk that is measured")
-	flag.IntVar(&s.rounds, "rounds", 1, "how often all are run forth and back; -headline: rounds of each load")
+	flag.IntVar(&s.rounds, "rounds", 1, "how often all are run forth and back; -headline: pairs of each load")
 	flag.DurationVar(&s.duration, "duration", 8*time.Second, "of each measured part; -targets: of a round that SIZE does not end before")
-	flag.DurationVar(&s.warmUp, "warm-up", 5*time.Second, "before it; a JVM needs some; -headline: of each load in a pass of the warm-up")
+	flag.DurationVar(&s.warmUp, "warm-up", 5*time.Second, "before it; a JVM needs some; -headline: of the stream in each pass of the warm-up")
 	flag.Int64Var(&s.maxBytes, "max-bytes", 4<<30, "bytes of values that one measured part writes at most")
 	flag.StringVar(&plan.rows, "rows", "", "-targets: a regular expression of the rows' names; empty: all of "+strings.Join(rowNames(), ", "))
 	flag.IntVar(&plan.pairs, "pairs", plan.pairs, "-targets: rounds of each side that count")
@@ -84,10 +84,9 @@ func main() {
 	ownDisk := flag.String("disk", "", "run on a new ext4 with a journal, as root: `journal` for a file in -dir, cloud for a simulated cloud disk")
 	flag.StringVar(&s.device, "device", "", "a description of the device of -dir, for the report")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
-	flag.StringVar(&s.results, "results", "", "-headline: the directory in which each round is saved; a run measures only the rounds that it lacks")
+	flag.StringVar(&s.results, "results", "", "-headline: the directory in which each pair is saved; a run measures only the pairs that it lacks")
 	publish := flag.String("publish", "", "rewrite the headline's tables in this checkout from -results, and measure nothing")
-	diff := flag.String("diff", "", "print how the headline run in this `directory` differs from that in -results, and measure nothing")
-	flag.StringVar(&s.perfDir, "perf", "", "-targets: an existing directory for perf's profiles of StreamBus in each row's last round")
+	flag.StringVar(&s.perfDir, "perf", "", "-targets, -headline: an existing directory for perf's profiles of StreamBus in each row's last round")
 	s.overrides.addFlags("", "StreamBus")
 	s.beforeOverrides.addFlags("before-", "the baseline, which without -before is the same binary")
 	var diskless disklessPlan
@@ -106,14 +105,12 @@ func main() {
 	defer stop()
 	var err error
 	switch {
-	case *publish+*diff != "" && (*targets || headline.loads != "" || s.results == ""):
-		err = errors.New("-publish and -diff need -results, and exclude -targets and -headline")
+	case *publish != "" && (*targets || headline.loads != "" || s.results == ""):
+		err = errors.New("-publish needs -results, and excludes -targets and -headline")
 	case *publish != "":
-		err = publishHeadline(*publish, s.results)
-	case *diff != "":
-		err = diffHeadlines(os.Stdout, ".", *diff, s.results)
+		err = publishHeadline(*publish, s.results, headline.maxDrift)
 	case s.results != "" && headline.loads == "":
-		err = errors.New("-results needs -headline, -publish or -diff")
+		err = errors.New("-results needs -headline or -publish")
 	case *ownDisk != "":
 		err = s.runOnDisk(ctx, disk.Kind(*ownDisk), headline)
 	case headline.loads != "":

@@ -50,18 +50,6 @@ func primeKafka(ctx context.Context, u *suite) error {
 	return err
 }
 
-func fleetValues(latencies fleet.Result, used usage) (values, error) {
-	n := len(latencies.Ack)
-	if n == 0 || len(latencies.EndToEnd) != n {
-		return nil, fmt.Errorf("%d batches were acknowledged and %d consumed", n, len(latencies.EndToEnd))
-	}
-	millis := func(sorted []time.Duration, percentile int) float64 { return sorted[n*percentile/100].Seconds() * 1e3 }
-	return values{
-		cpuRequest: used.microsPer(int64(n)), requestsSec: float64(n) / used.elapsed.Seconds(),
-		p50: millis(latencies.Ack, 50), p99: millis(latencies.Ack, 99), endToEndP99: millis(latencies.EndToEnd, 99),
-	}, nil
-}
-
 func fleetTopic(t bench.Target) fleet.Topic {
 	return fleet.Topic{Broker: t.Bootstrap[0], Name: t.Topic, Partitions: t.Partitions}
 }

@@ -1,7 +1,7 @@
 // Package disk runs a command on a file system of its own: ext4 with a journal, on a loop device. The mounts are in the command's private
 // mount namespace, so the kernel releases them and the device when its processes have exited. It needs Linux and root.
 //
-// test/bench/compare runs itself with it. Read disk.go first, then volume.go and queue.go (the cloud disk's limits and timing)
+// test/bench/compare runs itself with it. Read disk.go first, then queue.go (the cloud disk's limits and timing)
 // and fuse_linux.go (its server). traffic.go has the counters of any block device.
 package disk
 
@@ -39,7 +39,7 @@ const (
 // Description names the device for a report.
 func (k Kind) Description() string {
 	if k == Cloud {
-		return fmt.Sprintf("a simulated cloud disk (%s, %s)", cloudLatency, Small)
+		return fmt.Sprintf("a simulated cloud disk (%s, %d IOPS, %d MB/s)", cloudLatency, cloudIOPS, CloudBytesPerSecond/1_000_000)
 	}
 	return "a loop device"
 }

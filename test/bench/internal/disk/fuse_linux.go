@@ -28,14 +28,12 @@ const (
 	opWrite     = 16
 	opStatfs    = 17
 	opRelease   = 18
-	opSetxattr  = 21
 	opInit      = 26
 	opInterrupt = 36
 
-	inHeaderBytes   = 40
-	outHeaderBytes  = 16
-	writeInBytes    = 40
-	setxattrInBytes = 8
+	inHeaderBytes  = 40
+	outHeaderBytes = 16
+	writeInBytes   = 40
 
 	// unmountTimeout limits how long the server outlives the command, whose child processes may keep the file system mounted.
 	unmountTimeout = 30 * time.Second
@@ -82,7 +80,7 @@ func runWithServer(cmd *exec.Cmd) error {
 	if err != nil {
 		return err
 	}
-	s := &server{fd: fd, data: data, queue: queue{Volume: Small}}
+	s := &server{fd: fd, data: data}
 	exited := make(chan error)
 	go func() {
 		err := cmd.Wait()
@@ -171,13 +169,6 @@ func (s *server) handle(request []byte) error {
 		native.PutUint32(r.body[8:], directIO)
 	case opStatfs:
 		r.body = make([]byte, 80) // fuse_statfs_out
-	case opSetxattr:
-		volume, ok := parseVolumeAttribute(in[setxattrInBytes:])
-		if ok {
-			s.queue.Volume = volume
-		} else {
-			r.errno = unix.EINVAL
-		}
 	case opRelease:
 	case opForget, opInterrupt:
 		return nil // these have no reply
@@ -223,10 +214,4 @@ func (s *server) send(r reply) error {
 		return nil
 	}
 	return err
-}
-
-// parseVolumeAttribute parses the name and the value that Volume.Apply sets.
-func parseVolumeAttribute(attribute []byte) (v Volume, ok bool) {
-	_, err := fmt.Sscanf(string(attribute), volumeAttribute+"\x00%d %d", &v.BytesPerSecond, &v.IOPS)
-	return v, err == nil && v.BytesPerSecond > 0 && v.IOPS > 0
 }

@@ -7,17 +7,14 @@ import (
 
 func TestQueueAppliesLatencyAndBothLimits(t *testing.T) {
 	for name, tc := range map[string]struct {
-		volume            Volume
 		operations, bytes int
 		want              time.Duration // until the last one completes, if all arrive at once
 	}{
-		"idle":           {Small, 1, 4096, time.Millisecond},
-		"IOPS":           {Small, 3000, 4096, 1001 * time.Millisecond},
-		"bandwidth":      {Small, 500, 250_000, 1001 * time.Millisecond},
-		"more IOPS":      {Large, 12_000, 4096, 1001 * time.Millisecond},
-		"more bandwidth": {Large, 2000, 250_000, 1001 * time.Millisecond},
+		"idle":      {1, 4096, time.Millisecond},
+		"IOPS":      {3000, 4096, 1001 * time.Millisecond},
+		"bandwidth": {500, 250_000, 1001 * time.Millisecond},
 	} {
-		q := queue{Volume: tc.volume}
+		var q queue
 		for _, now := range []time.Time{time.Unix(0, 0), time.Unix(60, 0)} { // idle time earns no credit
 			var done time.Time
 			for range tc.operations {

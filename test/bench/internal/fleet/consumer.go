@@ -36,7 +36,7 @@ func (t Topic) newConsumers(ctx context.Context, n, groupSize int) (all []*consu
 		c := &consumer{topic: t.Name, offsets: map[int32]int64{}}
 		for p := int32(i % groupSize); p < t.Partitions; p += int32(groupSize) {
 			c.changed = append(c.changed, p)
-			c.offsets[p] = t.Offsets[p]
+			c.offsets[p] = 0
 			c.unfinished++
 		}
 		if c.conn, err = t.dial(ctx); err != nil {

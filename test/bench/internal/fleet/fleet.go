@@ -21,7 +21,6 @@ import (
 type Topic struct {
 	Broker, Name string
 	Partitions   int32
-	Offsets      map[int32]int64 // at which consumers start, by partition; 0 if absent
 }
 
 // Meter runs the measured part of a load. Connections are set up before it and closed after it.
