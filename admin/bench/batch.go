@@ -72,8 +72,9 @@ func encodeRecords(n, size int) []byte {
 	return all
 }
 
-// distinctValues returns a source of values that do not repeat within a batch, so that a broker cannot compress them either.
-func distinctValues(size int) (next func() []byte) {
+// DistinctValues returns a source of values that do not repeat within a batch, so that a broker cannot pack them either.
+// The values share memory, and must not be changed. The source is not safe for concurrent use.
+func DistinctValues(size int) (next func() []byte) {
 	const period = 1 << 20
 	letters, at := encodeRecords(1, period+size), 0
 	return func() []byte {

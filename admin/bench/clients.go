@@ -95,7 +95,7 @@ func ProduceByClient(ctx context.Context, o ClientOptions) (*Result, error) {
 			}
 			count(1)
 		}
-		for next := distinctValues(o.RecordSize); ctx.Err() == nil; {
+		for next := DistinctValues(o.RecordSize); ctx.Err() == nil; {
 			client.Produce(ctx, &kgo.Record{Value: next()}, answered)
 		}
 		return context.Cause(ctx)

@@ -29,7 +29,7 @@ func ProduceByGRPC(ctx context.Context, o ClientOptions) (*Result, error) {
 			return err
 		}
 		batch := &v1.Batch{Topic: o.Topic}
-		next := distinctValues(o.RecordSize)
+		next := DistinctValues(o.RecordSize)
 		for range o.Records {
 			batch.Records = append(batch.Records, &v1.BatchRecord{Value: next()})
 		}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -149,7 +150,7 @@ func (l *e2eLoad) halt() { l.stopOnce.Do(func() { close(l.stop) }) }
 // produce sends record i at start + i/rate, or at once if that time has passed.
 func (l *e2eLoad) produce() {
 	defer close(l.sent)
-	filler := encodeRecords(1, l.o.RecordSize)
+	next := DistinctValues(l.o.RecordSize)
 	interval := float64(time.Second) / l.o.Rate
 	pace := newPacer(l.start, time.Duration(interval), l.stop)
 	for i := int64(0); ; i++ {
@@ -157,7 +158,7 @@ func (l *e2eLoad) produce() {
 		if !pace.until(due) {
 			return
 		}
-		l.send(due, filler)
+		l.send(due, next())
 	}
 }
 
@@ -165,8 +166,7 @@ func (l *e2eLoad) produce() {
 const countedMark = 1 << 63
 
 func (l *e2eLoad) send(due time.Duration, filler []byte) {
-	value := make([]byte, l.o.RecordSize)
-	copy(value, filler[len(filler)-1-l.o.RecordSize:])
+	value := bytes.Clone(filler)
 	stamp := uint64(due)
 	counted := l.counts(due)
 	if counted {

@@ -3,7 +3,6 @@ package main
 // Each batch goes to a random partition, as if it had its own producer, which is the worst order for shared files.
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -20,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/internal/system/env"
 )
@@ -48,7 +48,7 @@ func newLoad(ctx context.Context, b *broker, topics []topic, valueBytes int, key
 	if err != nil {
 		return nil, err
 	}
-	l := &load{broker: b, topics: topics, value: bytes.Repeat([]byte{'x'}, valueBytes), keys: keys, random: rand.New(rand.NewPCG(1, 1))}
+	l := &load{broker: b, topics: topics, value: bench.DistinctValues(valueBytes)(), keys: keys, random: rand.New(rand.NewPCG(1, 1))}
 	for range producers {
 		socket, err := net.Dial("tcp", b.address)
 		if err != nil {

@@ -384,7 +384,13 @@ func (r *disklessRun) produceWithJava(ctx context.Context) (values, error) {
 		return nil, err
 	}
 	payload := filepath.Join(r.cluster.place.dir, "payload") // generating random values would limit the rate
-	if err := os.WriteFile(payload, []byte(strings.Repeat("x", disklessRecordBytes)), 0o600); err != nil {
+	// The producer draws from the values at random, so few repeat within the 64 KiB of LZ4's window.
+	const payloadValues = 1000
+	var text []byte
+	for next := bench.DistinctValues(disklessRecordBytes); len(text) < payloadValues*disklessRecordBytes; {
+		text = append(append(text, next()...), '\n')
+	}
+	if err := os.WriteFile(payload, text, 0o600); err != nil {
 		return nil, err
 	}
 	java := exec.CommandContext(ctx, "java", "-Xmx1g", "-XX:+UseParallelGC", "-cp", filepath.Join(r.jars, "*"), "org.apache.kafka.tools.ProducerPerformance",

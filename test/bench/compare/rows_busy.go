@@ -127,10 +127,11 @@ func (s *scene) fillOldWithKeys(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	value, first := make([]byte, 1000), kgo.AbortingFirstErrPromise(client)
-	records := s.oldBytes() / int64(len(value))
+	const recordBytes = 1000
+	next, first := bench.DistinctValues(recordBytes), kgo.AbortingFirstErrPromise(client)
+	records := s.oldBytes() / recordBytes
 	for i := range records {
-		client.Produce(ctx, &kgo.Record{Key: strconv.AppendInt(nil, i%(records/2), 10), Value: value}, first.Promise())
+		client.Produce(ctx, &kgo.Record{Key: strconv.AppendInt(nil, i%(records/2), 10), Value: next()}, first.Promise())
 	}
 	return first.Err()
 }

@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -185,11 +184,10 @@ func (r *transferRun) fill(ctx context.Context, partitions, records int, tiered 
 	if _, err := admin.CreateTopic(ctx, int32(partitions), 1, nil, transferTopic); err != nil {
 		return err
 	}
-	value := make([]byte, transferRecordBytes)
-	_, _ = rand.Read(value) // it never fails
+	next := bench.DistinctValues(transferRecordBytes)
 	var produced kgo.FirstErrPromise
 	for i := range partitions * records {
-		client.Produce(ctx, &kgo.Record{Topic: transferTopic, Partition: int32(i % partitions), Value: value}, produced.Promise())
+		client.Produce(ctx, &kgo.Record{Topic: transferTopic, Partition: int32(i % partitions), Value: next()}, produced.Promise())
 	}
 	if err := produced.Err(); err != nil || !tiered {
 		return err

@@ -1,17 +1,19 @@
 package fleet
 
 import (
-	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/admin/bench"
 )
 
 const (
-	valueBytes   = 500
-	recordsPerKB = 1000 / valueBytes
+	valueBytes      = 500
+	recordsPerKB    = 1000 / valueBytes
+	maxBatchRecords = 63 // so that an offset delta has one byte
 
 	// Positions in an encoded batch.
 	lengthAt, lengthEnd = 8, 12
@@ -31,10 +33,10 @@ const (
 var (
 	origin     = time.Now()
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-	value      = bytes.Repeat([]byte{'x'}, valueBytes)
+	values     = bench.DistinctValues(maxBatchRecords * valueBytes)() // one after the other
 )
 
-// appendBatch appends an uncompressed batch of fewer than 64 records.
+// appendBatch appends an uncompressed batch of at most maxBatchRecords.
 func appendBatch(dst []byte, producerID int64, sequence int32, records int, s stamp) []byte {
 	start, now := len(dst), time.Now().UnixMilli()
 	header := kmsg.RecordBatch{
@@ -44,7 +46,7 @@ func appendBatch(dst []byte, producerID int64, sequence int32, records int, s st
 	dst = header.AppendTo(dst)
 	const recordOverhead = 7 // two bytes for the value's length, one for each other field
 	for i := range records {
-		record := kmsg.Record{Length: valueBytes + recordOverhead, OffsetDelta: int32(i), Value: value}
+		record := kmsg.Record{Length: valueBytes + recordOverhead, OffsetDelta: int32(i), Value: values[i*valueBytes:][:valueBytes]}
 		dst = record.AppendTo(dst)
 	}
 	batch := dst[start:]

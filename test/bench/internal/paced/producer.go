@@ -19,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
+
+	"github.com/streambus/streambus/admin/bench"
 )
 
 // Topic is an existing topic whose partitions are all led by one broker.
@@ -82,7 +84,7 @@ func raisePriority() {
 func (t Topic) frames() (frames [][]byte) {
 	const lengthAt, lengthEnd, crcAt, crcEnd = 8, 12, 17, 21
 	now := time.Now().UnixMilli()
-	record := kmsg.Record{Value: make([]byte, cmp.Or(t.ValueBytes, defaultValueBytes))}
+	record := kmsg.Record{Value: bench.DistinctValues(cmp.Or(t.ValueBytes, defaultValueBytes))()}
 	record.Length = int32(len(record.AppendTo(nil)) - 1) // without the length itself
 	header := kmsg.RecordBatch{
 		Magic: 2, PartitionLeaderEpoch: -1, FirstTimestamp: now, MaxTimestamp: now,
