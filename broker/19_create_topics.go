@@ -12,8 +12,7 @@ package broker
 //   - A duplicate topic name gets a single response entry.
 //   - The controller validates each config on its own. This handler checks the constraints between configs, which
 //     depend on the broker's defaults.
-//
-// Not implemented: create topic policies.
+//   - The controller enforces topic.policy.* (controller/topic_policy.go). Policy plugins cannot be loaded.
 
 import (
 	"cmp"

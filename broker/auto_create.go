@@ -26,8 +26,8 @@ func (s *Server) createOnDemand(topics []controller.CreateTopic) ([]controller.C
 }
 
 // createMissing auto-creates the unknown topics of a Metadata request, if the configuration and the client's ACLs allow
-// it. It returns the error for each topic that was not created. All are retriable, except those for invalid names and
-// missing permissions.
+// it. It returns the error for each topic that was not created. All are retriable, except those for invalid names,
+// missing permissions and policy violations.
 func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string]error {
 	if image := s.quorum.Image(); image.Standby() != nil {
 		createAtSource(r, req, image)
@@ -60,7 +60,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 		switch {
 		case a.Err == nil:
 		case errors.Is(a.Err, kafkaproto.ErrTopicAlreadyExists): // another request has created it
-		case errors.Is(a.Err, kafkaproto.ErrInvalidTopicException):
+		case errors.Is(a.Err, kafkaproto.ErrInvalidTopicException), errors.Is(a.Err, kafkaproto.ErrPolicyViolation):
 			failed[a.Name] = a.Err
 		default:
 			s.log.Warn("cannot auto-create topic", "topic", a.Name, "error", a.Err)

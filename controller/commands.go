@@ -346,4 +346,6 @@ type Defaults struct {
 	InternalReplicas map[string]int16
 	// InternalMinISR is the min.insync.replicas that each internal topic, by name, gets once it has that many replicas.
 	InternalMinISR map[string]int
+	// TopicPolicy is the result of config.Config.TopicPolicy. Dynamic configs override it (topic_policy.go).
+	TopicPolicy map[string]string
 }

@@ -64,6 +64,9 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 	if err := d.checkResource(id); err != nil {
 		return err
 	}
+	if err := d.checkConfigPolicy(id, current, next); err != nil {
+		return err
+	}
 	if id.Kind == TopicConfig {
 		if err := d.checkDisklessChange(id.Name, current, next); err != nil {
 			return err

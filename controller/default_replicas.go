@@ -73,6 +73,7 @@ func (d *decision) growTopics() error {
 		t, exists := d.img.TopicByID(id)
 		if exists && growingField.get(d.img, resource) {
 			target := d.defaults.targetReplicas(t.Name, d.img.Config(TopicConfig, t.Name))
+			target = int(min(int64(target), d.policyOf(t).upperLimit(config.MaxReplicasKey)))
 			if t.ReplicationFactor() < min(target, active) {
 				d.addReplicas(t, target)
 			}

@@ -47,6 +47,11 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"ssl.client.ca.user.NAME":                          7,
 		"log.flush.policy":                                 FlushPolicyLevel,
 		"log.packing.enable":                               PackingLevel,
+		config.MaxPartitionsKey:                            9,
+		config.MaxReplicasKey:                              9,
+		config.MaxRetentionBytesKey:                        9,
+		config.MaxRetentionMsKey:                           9,
+		config.MinReplicasKey:                              9,
 	},
 	TopicConfig: {
 		"errors.deadletterqueue.group.enable": 3,

@@ -74,6 +74,9 @@ func (d *decision) addPartitions(c CreatePartitionsTopic, ring *ring) error {
 	case kafkaproto.InternalTopic(c.Name):
 		return kafkaproto.ErrInvalidPartitions.With("The partition count of %s determines coordinator placement and can't be changed.", c.Name)
 	}
+	if err := d.policyOf(t).checkPartitions(t.Name, int(c.Count)); err != nil {
+		return err
+	}
 	replicas, err := d.placeNewPartitions(c, t, count, ring)
 	if err != nil {
 		return err

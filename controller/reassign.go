@@ -22,7 +22,7 @@ type AlterReassignments struct {
 // cancels the reassignment in progress.
 //
 // Errors: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR,
-// NO_REASSIGNMENT_IN_PROGRESS.
+// NO_REASSIGNMENT_IN_PROGRESS, POLICY_VIOLATION.
 type Reassignment struct {
 	Topic     string
 	Partition kafkaproto.PartitionID
@@ -105,6 +105,9 @@ func (d *decision) reassign(t *Topic, p *Partition, to []int32, keepFactor bool)
 	}
 	if keepFactor && len(to) != len(current) {
 		return kafkaproto.ErrInvalidReplicationFactor.With("The replication factor is changed from %d to %d", len(current), len(to))
+	}
+	if err := d.policyOf(t).checkReplicas(t.Name, len(current), len(to)); err != nil {
+		return err
 	}
 	n := *p
 	n.Removing = minus(p.Replicas, to)

@@ -411,6 +411,9 @@ func scriptDefaults(t *testing.T, d *datadriven.TestData) Defaults {
 		MinInSyncReplicas: intArg(t, d, "min-isr", 1), UncleanElection: d.HasArg("unclean"),
 		RebalanceInterval: time.Duration(intArg(t, d, "rebalance", 0)) * time.Second,
 	}
+	if value := strArg(d, "retention"); value != "" {
+		defaults.TopicPolicy = map[string]string{"log.retention.ms": value}
+	}
 	if n := intArg(t, d, "internal", 0); n > 0 {
 		defaults.InternalReplicas = map[string]int16{"__consumer_offsets": int16(n)}
 	}

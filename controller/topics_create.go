@@ -43,7 +43,7 @@ func (d *decision) createTopics(c CreateTopics) ([]CreateTopicResult, error) {
 	if len(c.IDs) < len(c.Topics) {
 		return nil, kafkaproto.ErrUnknownServerError.With("no topic ids given")
 	}
-	batch := newTopics{decision: d, ring: newRing(d.img, c.Seed), occurrences: map[string]int{}}
+	batch := newTopics{decision: d, ring: newRing(d.img, c.Seed), occurrences: map[string]int{}, policy: d.clusterPolicy()}
 	for _, t := range c.Topics {
 		batch.occurrences[t.Name]++
 	}
@@ -80,6 +80,7 @@ type newTopics struct {
 	*decision
 	ring        *ring
 	occurrences map[string]int // how often the request names each topic; 0 once it has a result
+	policy      topicPolicy    // nil for mirrors
 }
 
 func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResult {
@@ -115,6 +116,9 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicResu
 		return fail(kafkaproto.ErrUnknownServerError.With("topic id %s can't be used", id))
 	}
 	if err := checkDiskless(configs); err != nil {
+		return fail(err)
+	}
+	if err := b.policy.checkNewTopic(t.Name, replicas, configs); err != nil {
 		return fail(err)
 	}
 	if err := b.claimIcebergName(t.Name, nil, configs); err != nil {

@@ -196,3 +196,23 @@ func TestRestoredTopicGetsTheConfigsThatTheClusterAccepts(t *testing.T) {
 		f.expectConfigs(topic, c.want)
 	}
 }
+
+func TestRestoreKeepsToARetentionLimit(t *testing.T) {
+	f := startFillTarget(t, configs{"topic.policy.max.retention.ms": "1000", "log.retention.ms": "1000"})
+	compacted := configs{"cleanup.policy": "compact"}
+	filler, err := cli.CreateAndFill(t.Context(), f.target, "profiles", 1, -1, compacted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := f.ownConfigs("profiles")["cleanup.policy"]; got != "compact" || len(filler.Warnings()) != 1 {
+		t.Errorf("filled with cleanup.policy=%s, and the warnings %q", got, filler.Warnings())
+	}
+	if err := filler.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	f.expectConfigs("profiles", compacted)
+	_, err = cli.CreateAndFill(t.Context(), f.target, "ledger", 1, -1, configs{"retention.ms": "-1"})
+	if err == nil || !strings.Contains(err.Error(), "topic.policy.max.retention.ms") {
+		t.Errorf("a topic beyond the limit: %v", err)
+	}
+}

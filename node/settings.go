@@ -62,6 +62,7 @@ func readSettings(c *config.Config) (settings, error) {
 			ReturnWait:           c.Duration("leader.election.return.wait.ms"),
 			SessionTimeout:       c.Duration("broker.session.timeout.ms"),
 			InternalReplicas:     internalReplicas(c),
+			TopicPolicy:          c.TopicPolicy(),
 			InternalMinISR: map[string]int{
 				kafkaproto.TransactionsTopic: c.Int("transaction.state.log.min.isr"),
 				kafkaproto.ShareGroupsTopic:  c.Int("share.coordinator.state.topic.min.isr"),

@@ -61,7 +61,7 @@ func CreateAndFill(ctx context.Context, t Target, topic string, partitions int, 
 	return &Filler{client: client, topic: topic, writer: newChunkWriter(client), plan: plan, delay: config.DeliveryDelay(plan.final)}, nil
 }
 
-// Warnings describes the configs that the topic does not get because the cluster has no object store for them.
+// Warnings describes the configs that the topic does not get because the cluster has no object store for them, or gets early.
 func (f *Filler) Warnings() []string { return f.plan.warnings }
 
 // Write writes a record. It blocks while too many are in flight. The error may be that of an earlier record.

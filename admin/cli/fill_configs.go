@@ -118,11 +118,15 @@ func planFill(ctx context.Context, c topicCreator, original map[string]string) (
 	maps.DeleteFunc(p.initial, func(name, _ string) bool { return !appliesWhileFilling(name) })
 	maps.Copy(p.initial, fillConfigs)
 
-	// A cluster at a low feature level rejects the next two configs, so they are set only against a default.
 	filling, err := c.create(ctx, p.initial, true)
+	if errors.Is(err, kerr.PolicyViolation) {
+		p.useFinalRetention(c.options.Name)
+		filling, err = c.create(ctx, p.initial, true)
+	}
 	if err != nil {
 		return nil, err
 	}
+	// A cluster at a low feature level rejects the next two configs, so they are set only against a default.
 	if config.IsDiskless(filling) && !config.IsDiskless(effective) { // log.diskless.enable, which yields only to the final configs
 		p.initial[config.DisklessKey] = "false"
 	}
@@ -131,6 +135,18 @@ func planFill(ctx context.Context, c topicCreator, original map[string]string) (
 		p.initial[maxDecompressedKey] = maxDecompressed
 	}
 	return p, nil
+}
+
+// useFinalRetention is for a cluster whose policy forbids unlimited retention. The final configs remove only the records that they would
+// remove afterwards. The limit itself would not do: it could delete the old records of a compacted topic.
+func (p *fillPlan) useFinalRetention(topic string) {
+	for _, name := range []string{cleanupPolicyKey, "retention.ms", "retention.bytes"} {
+		delete(p.initial, name)
+		if value, set := p.final[name]; set {
+			p.initial[name] = value
+		}
+	}
+	p.warnings = append(p.warnings, fmt.Sprintf("retention and compaction apply to topic %s while it is filled, because the cluster's policy forbids unlimited retention", topic))
 }
 
 // omitRejected reduces p.final to configs that the cluster accepts, and returns the effective ones. A config may be valid only together

@@ -189,7 +189,7 @@ func (m *reassigner) start(ctx context.Context) error {
 	}
 	for _, p := range submitted {
 		if a := responses[p.Topic][p.Partition]; a.Err != nil {
-			p.Result = oneLine(a.Err.Error() + ": " + a.ErrMessage)
+			p.Result = oneLine(withMessage(a.Err, a.ErrMessage).Error())
 		}
 	}
 	return nil

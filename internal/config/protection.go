@@ -25,8 +25,8 @@ const (
 
 // protections are the protective properties, by their names without a listener prefix.
 var protections = map[string]protection{
-	"alter.config.policy.class.name": {loss: noJava + "no policy would check config changes"},
-	"create.topic.policy.class.name": {loss: noJava + "no policy would check new topics"},
+	"alter.config.policy.class.name": {loss: noJava + "only topic.policy.* would check config changes"},
+	"create.topic.policy.class.name": {loss: noJava + "only topic.policy.* would check new topics"},
 	"client.quota.callback.class":    {loss: noJava + "only the quotas stored in the cluster would apply"},
 	"security.providers":             {loss: noJava + "the built-in TLS and SASL implementations would be used"},
 	"ssl.provider":                   {[]string{"SunJSSE"}, noJava + "the built-in TLS implementation would be used"},

@@ -42,6 +42,9 @@ func checkRules(get valuesByName) error {
 	if get("log.diskless.enable").parsed == true && (get("remote.log.storage.system.enable").parsed != true || get("remote.log.storage.url").text == "") {
 		return refuse("log.diskless.enable", " requires remote.log.storage.system.enable=true and remote.log.storage.url")
 	}
+	if upper := get.number(MaxReplicasKey); upper >= 0 && upper < get.number(MinReplicasKey) {
+		return refuse(MaxReplicasKey, " must be unlimited (-1), or at least %s (%d)", MinReplicasKey, get.number(MinReplicasKey))
+	}
 	overrides := get("max.connections.per.ip.overrides").text
 	if _, ok := parseOverrides(overrides); !ok {
 		return &Error{Key: "max.connections.per.ip.overrides", Value: overrides, Reason: "expected comma-separated IP:count pairs; host names are not resolved"}
