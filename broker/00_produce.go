@@ -95,6 +95,7 @@ func (p *produce) free() {
 type producePartition struct {
 	p          *produce
 	key        partitionKey
+	topic      string // its name, once the partition has been found
 	out        *kafkaproto.ProduceResponsePartition
 	err        error
 	failed     atomic.Bool            // err is set; unlike err, the handler may read it while the append is in progress
@@ -332,10 +333,14 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 		p.s.partitions.AwaitResumed(p.r.conn.ctx)
 	}
 	p.appending = records
+	pp.topic = part.TopicName()
 	batch := describeBatch(p.req, records, req.Reference)
 	part.Append(req)
 	if !pp.failed.Load() { // a partition rejects invalid records before Append returns
 		p.r.client.Wrote(part.TopicName(), batch)
+		if p.req.Acks == 0 { // done gets no success
+			p.r.noteOutcome(0, pp.topic, pp.key.partition)
+		}
 	}
 }
 
@@ -356,6 +361,8 @@ func (pp *producePartition) done(result partition.AppendResult) {
 	out.BaseOffset, out.LogAppendTime, out.LogStart = result.BaseOffset, result.LogAppendTime, result.LogStart
 	if result.Err != nil {
 		pp.fail(&result)
+	} else {
+		p.r.noteOutcome(0, pp.topic, pp.key.partition)
 	}
 	if p.req.Acks == 0 {
 		p.failAcksZero(result.Err)

@@ -172,17 +172,16 @@ func (m metadataBuilder) requestedTopics(req *kmsg.MetadataRequest, failed map[s
 			out.Topic = &k.name
 			topics = append(topics, out)
 		case err == nil:
+			m.r.noteOutcome(0, t.Name, 0)
 			topics = append(topics, m.topic(t, nil))
 		case k.byID:
 			topics = append(topics, m.missing(k.id, nil, err))
 		case req.Topics[i].Topic == nil:
 			topics = append(topics, m.missing(k.id, nil, kafkaproto.ErrUnknownTopicID))
 		default:
-			out := m.missing(k.id, &k.name, whyMissing(k.name, failed))
-			if out.ErrorCode == kafkaproto.ErrInvalidTopicException.Num { // a producer gets no further
-				m.r.traceCode(out.ErrorCode, clientlist.OnTopic, k.name)
-			}
-			topics = append(topics, out)
+			err = whyMissing(k.name, failed)
+			m.r.traceOutcome(err, clientlist.OnTopic, k.name, 0) // the response has no field for the reason
+			topics = append(topics, m.missing(k.id, &k.name, err))
 		}
 	}
 	return topics
@@ -195,8 +194,10 @@ func whyMissing(name string, failed map[string]error) error {
 	if err := controller.ValidateTopicName(name); err != nil {
 		return err
 	}
-	return kafkaproto.ErrUnknownTopicOrPartition
+	return errNoSuchTopic
 }
+
+var errNoSuchTopic = kafkaproto.ErrUnknownTopicOrPartition.With("the topic does not exist")
 
 func (m metadataBuilder) missing(id kafkaproto.TopicID, name *string, err error) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()

@@ -163,12 +163,17 @@ func (a *aclAuthorizer) allowsAny(r *request, need permission) bool {
 // authorize returns nil if the request's principal has a permission on a resource. Otherwise it records the denial in
 // the audit log, and returns Kafka's authorization error for the resource type.
 func (r *request) authorize(need permission, resource string) error {
+	return r.authorizeNamed(need, resource, need.resource != kmsg.ACLResourceTypeTopic) // only topics can be identified otherwise
+}
+
+// authorizeNamed is authorize for a caller that knows whether the request itself has the resource's name. See clientlist.Error.Named.
+func (r *request) authorizeNamed(need permission, resource string, named bool) error {
 	if r.may(need, resource) {
 		return nil
 	}
 	err := errorFor(need)
 	r.noteDenied(need, resource, err)
-	r.traceDenial(need, resource, err)
+	r.traceDenial(need, resource, named, err)
 	return err
 }
 
@@ -232,7 +237,7 @@ func (r *request) authorizeTopic(need permission, image *controller.Image, key p
 		return nil
 	}
 	if !key.byID {
-		return r.authorize(need, key.name)
+		return r.authorizeNamed(need, key.name, true)
 	}
 	if t, ok := image.TopicByID(key.id); ok {
 		return r.authorize(need, t.Name)

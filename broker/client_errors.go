@@ -1,7 +1,7 @@
 package broker
 
-// Rejections that are a client's own fault. Each is kept with its client for `streambus client`, and logged at a limited rate. Errors that
-// clients handle in normal operation, such as those of a leader change or a rebalance, leave no trace.
+// Rejections of a client's requests. Each is kept with its client for `streambus client`, and logged at a limited rate. Errors that clients
+// overcome in normal operation, such as those of a leader change or a rebalance, leave no trace unless they persist.
 
 import (
 	"errors"
@@ -12,50 +12,98 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clients"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
-// untracedErrors are not retriable, but are routine, the broker's fault, or already traced with their ACL by traceDenial.
+// untracedErrors are never listed.
 var untracedErrors = []*kafkaproto.Error{
 	kafkaproto.ErrUnknownServerError, kafkaproto.ErrBrokerNotAvailable,
-	kafkaproto.ErrOutOfOrderSequenceNumber, kafkaproto.ErrDuplicateSequenceNumber, kafkaproto.ErrUnknownProducerID, // these follow another error
-	kafkaproto.ErrOperationNotAttempted,
-	kafkaproto.ErrRebalanceInProgress, kafkaproto.ErrMemberIDRequired, kafkaproto.ErrIllegalGeneration, kafkaproto.ErrUnknownMemberID,
-	kafkaproto.ErrFencedMemberEpoch, kafkaproto.ErrStaleMemberEpoch,
+	// These send the client to another broker, so this one cannot know whether a retry has succeeded.
+	kafkaproto.ErrNotLeaderOrFollower, kafkaproto.ErrFencedLeaderEpoch, kafkaproto.ErrNotCoordinator,
+	// These follow another error.
+	kafkaproto.ErrOutOfOrderSequenceNumber, kafkaproto.ErrDuplicateSequenceNumber, kafkaproto.ErrUnknownProducerID, kafkaproto.ErrOperationNotAttempted,
+	// traceDenial has traced these with their ACL.
 	kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrClusterAuthorizationFailed,
 	kafkaproto.ErrTransactionalIDAuthorizationFailed,
 }
 
-// batchErrors have messages that describe the batch, and name no other resource than its topic.
-var batchErrors = []*kafkaproto.Error{
-	kafkaproto.ErrMessageTooLarge, kafkaproto.ErrRecordListTooLarge, kafkaproto.ErrInvalidRecord, kafkaproto.ErrInvalidTimestamp,
-	kafkaproto.ErrCorruptMessage, kafkaproto.ErrUnsupportedCompressionType, kafkaproto.ErrPolicyViolation,
+// rebalanceErrors are steps of the group protocols. They are failures only for a commit, and count as retriable there.
+var rebalanceErrors = []*kafkaproto.Error{
+	kafkaproto.ErrRebalanceInProgress, kafkaproto.ErrMemberIDRequired, kafkaproto.ErrIllegalGeneration, kafkaproto.ErrUnknownMemberID,
+	kafkaproto.ErrFencedMemberEpoch, kafkaproto.ErrStaleMemberEpoch,
 }
 
-func isClientFault(kind *kafkaproto.Error) bool {
-	return kind != nil && !kind.Retriable && !slices.Contains(untracedErrors, kind)
+// describedErrors have messages that name the cause, and no other resource than the request's own.
+var describedErrors = []*kafkaproto.Error{
+	kafkaproto.ErrMessageTooLarge, kafkaproto.ErrRecordListTooLarge, kafkaproto.ErrInvalidRecord, kafkaproto.ErrInvalidTimestamp,
+	kafkaproto.ErrCorruptMessage, kafkaproto.ErrUnsupportedCompressionType, kafkaproto.ErrPolicyViolation, kafkaproto.ErrNotEnoughReplicas,
+	kafkaproto.ErrUnknownTopicOrPartition,
+}
+
+// listing is when an error is listed. A greater value is more urgent.
+type listing int
+
+const (
+	neverListed listing = iota
+	listedIfPersistent
+	listedAtOnce
+)
+
+func (r *request) listingOf(code int16) listing {
+	if code == 0 {
+		return neverListed
+	}
+	kind, key := kafkaproto.ErrorForCode(code), kmsg.Key(r.header.Key)
+	ofRebalance := slices.Contains(rebalanceErrors, kind)
+	switch {
+	case kind == nil || slices.Contains(untracedErrors, kind) || (ofRebalance && key != kmsg.OffsetCommit && key != kmsg.TxnOffsetCommit):
+		return neverListed
+	case kind == kafkaproto.ErrKafkaStorageError || kind == kafkaproto.ErrCorruptMessage: // retriable, but never routine
+		return listedAtOnce
+	case kind.Retriable || ofRebalance:
+		return listedIfPersistent
+	}
+	return listedAtOnce
+}
+
+// noteOutcome notes the error code of a request for a resource, which is 0 for a success, and reports whether to list it.
+func (r *request) noteOutcome(code int16, resource string, partition int32) bool {
+	if r.client == nil {
+		return false
+	}
+	target := clients.Target{API: r.api.name, Resource: resource, Partition: partition}
+	when := r.listingOf(code)
+	if when == listedIfPersistent {
+		return r.client.Retrying(target, r.conn.instant())
+	}
+	r.client.Settled(target)
+	return when == listedAtOnce
+}
+
+// describeError returns the entry for an error that is not nil.
+func describeError(err error, resourceType, resource string) clientlist.Error {
+	kind := kafkaproto.ErrorForCode(kafkaproto.Code(err))
+	e := clientlist.Error{Code: kind.Name, ResourceType: resourceType, Resource: resource, Reason: kind.Text}
+	if records, ok := errors.AsType[*kafkaproto.RecordErrors](err); ok && len(records.Records) > 0 {
+		e.Reason = records.Records[0].Message
+	} else if message := kafkaproto.Message(err); message != nil && slices.Contains(describedErrors, kind) {
+		e.Reason = *message
+	}
+	return e
 }
 
 // traceRejectedBatch traces the error of one partition of a Produce request.
 func (r *request) traceRejectedBatch(key partitionKey, err error) {
-	kind := kafkaproto.ErrorForCode(kafkaproto.Code(err))
-	invalid := slices.Contains(batchErrors, kind)
-	if r.client == nil || (!invalid && !isClientFault(kind)) {
-		return
-	}
-	reason := kind.Text
-	if records, ok := errors.AsType[*kafkaproto.RecordErrors](err); ok && len(records.Records) > 0 {
-		reason = records.Records[0].Message
-	} else if message := kafkaproto.Message(err); message != nil && invalid {
-		reason = *message
-	}
-	e := clientlist.Error{Code: kind.Name, Reason: reason}
+	name, existing := key.name, ""
 	if topic, err := findTopic(r.conn.s.quorum.Image(), key); err == nil {
-		e.ResourceType, e.Resource = clientlist.OnTopic, topic.Name
+		name, existing = topic.Name, topic.Name
 	}
-	r.traceError(e, slog.LevelWarn, "records rejected", e.Resource, "partition", key.partition)
+	if name != "" && r.noteOutcome(kafkaproto.Code(err), name, key.partition) {
+		r.traceError(describeError(err, clientlist.OnTopic, name), slog.LevelWarn, "records rejected", existing, "partition", key.partition)
+	}
 }
 
 // isOptionalDetail reports whether a denial only removes a detail from a result, and so is no failure of the client. The command line and
@@ -78,12 +126,12 @@ func (r *request) isOptionalDetail(need permission) bool {
 	return need.operation == kmsg.ACLOperationDescribe || need.operation == kmsg.ACLOperationDescribeConfigs
 }
 
-// traceDenial traces a missing permission.
-func (r *request) traceDenial(need permission, resource string, err error) {
+// traceDenial traces a missing permission. named is set if the request itself has the resource's name.
+func (r *request) traceDenial(need permission, resource string, named bool, err error) {
 	if r.client == nil || r.isOptionalDetail(need) {
 		return
 	}
-	e := clientlist.Error{Code: errorName(kafkaproto.Code(err)), Resource: resource, Reason: "no " + need.operation.String() + " permission"}
+	e := clientlist.Error{Code: errorName(kafkaproto.Code(err)), Resource: resource, Named: named, Reason: "no " + need.operation.String() + " permission"}
 	switch need.resource {
 	case kmsg.ACLResourceTypeTopic:
 		e.ResourceType = clientlist.OnTopic
@@ -100,17 +148,29 @@ func (r *request) traceDenial(need permission, resource string, err error) {
 	r.traceError(e, slog.LevelInfo, "request denied", "")
 }
 
-// traceCode traces the error code of a request for a resource.
-func (r *request) traceCode(code int16, resourceType, resource string) {
-	if kind := kafkaproto.ErrorForCode(code); r.client != nil && isClientFault(kind) {
-		r.traceError(clientlist.Error{Code: kind.Name, ResourceType: resourceType, Resource: resource, Reason: kind.Text}, slog.LevelInfo, "request rejected", "")
+// traceOutcome traces the result of a request for a resource. err is nil for a success.
+func (r *request) traceOutcome(err error, resourceType, resource string, partition int32) {
+	if r.noteOutcome(kafkaproto.Code(err), resource, partition) {
+		r.traceError(describeError(err, resourceType, resource), slog.LevelInfo, "request rejected", "")
 	}
 }
 
-// traceError traces the error of one partition of a Fetch request.
-func (f *fetch) traceError(key partitionKey, err error) {
-	if topic, unknown := findTopic(f.image, key); unknown == nil {
-		f.r.traceCode(kafkaproto.Code(err), clientlist.OnTopic, topic.Name)
+// traceCode is traceOutcome for an error code.
+func (r *request) traceCode(code int16, resourceType, resource string) {
+	if r.noteOutcome(code, resource, 0) {
+		r.traceError(describeError(kafkaproto.ErrorForCode(code), resourceType, resource), slog.LevelInfo, "request rejected", "")
+	}
+}
+
+// traceOutcome traces the result of one partition of a Fetch request.
+func (f *fetch) traceOutcome(p *sessionPartition, err error) {
+	if f.r.client == nil {
+		return
+	}
+	if p.part != nil {
+		f.r.traceOutcome(err, clientlist.OnTopic, p.part.TopicName(), p.key.partition)
+	} else if topic, unknown := findTopic(f.image, p.key); unknown == nil { // an unknown topic is traced by the Metadata request that follows
+		f.r.traceOutcome(err, clientlist.OnTopic, topic.Name, p.key.partition)
 	}
 }
 
@@ -139,7 +199,10 @@ func (r *request) traceResponse(resp kmsg.Response) {
 		}
 	case *kmsg.OffsetCommitResponse:
 		if req, ok := r.req.(*kmsg.OffsetCommitRequest); ok {
-			r.traceCode(commitFault(resp), clientlist.OnGroup, req.Group)
+			code := firstListedCode(r, resp.Topics,
+				func(t *kmsg.OffsetCommitResponseTopic) []kmsg.OffsetCommitResponseTopicPartition { return t.Partitions },
+				func(p *kmsg.OffsetCommitResponseTopicPartition) int16 { return p.ErrorCode })
+			r.traceCode(code, clientlist.OnGroup, req.Group)
 		}
 	case *kmsg.InitProducerIDResponse:
 		if req, ok := r.req.(*kmsg.InitProducerIDRequest); ok && req.TransactionalID != nil {
@@ -147,11 +210,21 @@ func (r *request) traceResponse(resp kmsg.Response) {
 		}
 	case *kmsg.AddPartitionsToTxnResponse: // only the versions that clients send have Topics
 		if req, ok := r.req.(*kmsg.AddPartitionsToTxnRequest); ok {
-			r.traceCode(addPartitionsFault(resp), clientlist.OnTransactionalID, req.TransactionalID)
+			code := firstListedCode(r, resp.Topics,
+				func(t *kmsg.AddPartitionsToTxnResponseTopic) []kmsg.AddPartitionsToTxnResponseTopicPartition {
+					return t.Partitions
+				},
+				func(p *kmsg.AddPartitionsToTxnResponseTopicPartition) int16 { return p.ErrorCode })
+			r.traceCode(code, clientlist.OnTransactionalID, req.TransactionalID)
 		}
 	case *kmsg.TxnOffsetCommitResponse:
 		if req, ok := r.req.(*kmsg.TxnOffsetCommitRequest); ok {
-			r.traceCode(txnCommitFault(resp), clientlist.OnTransactionalID, req.TransactionalID)
+			code := firstListedCode(r, resp.Topics,
+				func(t *kmsg.TxnOffsetCommitResponseTopic) []kmsg.TxnOffsetCommitResponseTopicPartition {
+					return t.Partitions
+				},
+				func(p *kmsg.TxnOffsetCommitResponseTopicPartition) int16 { return p.ErrorCode })
+			r.traceCode(code, clientlist.OnTransactionalID, req.TransactionalID)
 		}
 	case *kmsg.AddOffsetsToTxnResponse:
 		if req, ok := r.req.(*kmsg.AddOffsetsToTxnRequest); ok {
@@ -164,40 +237,17 @@ func (r *request) traceResponse(resp kmsg.Response) {
 	}
 }
 
-// commitFault returns the first error of a commit that is the client's fault, or 0.
-func commitFault(resp *kmsg.OffsetCommitResponse) int16 {
-	for i := range resp.Topics {
-		for j := range resp.Topics[i].Partitions {
-			if code := resp.Topics[i].Partitions[j].ErrorCode; code != 0 && isClientFault(kafkaproto.ErrorForCode(code)) {
-				return code
+// firstListedCode returns the error code among a response's partitions that is listed soonest, or 0.
+func firstListedCode[Topic, Partition any](r *request, topics []Topic, partitionsOf func(*Topic) []Partition, codeOf func(*Partition) int16) (code int16) {
+	for i := range topics {
+		partitions := partitionsOf(&topics[i])
+		for j := range partitions {
+			if next := codeOf(&partitions[j]); next != 0 && r.listingOf(next) > r.listingOf(code) {
+				code = next
 			}
 		}
 	}
-	return 0
-}
-
-// txnCommitFault is commitFault for a transaction's offsets.
-func txnCommitFault(resp *kmsg.TxnOffsetCommitResponse) int16 {
-	for i := range resp.Topics {
-		for j := range resp.Topics[i].Partitions {
-			if code := resp.Topics[i].Partitions[j].ErrorCode; code != 0 && isClientFault(kafkaproto.ErrorForCode(code)) {
-				return code
-			}
-		}
-	}
-	return 0
-}
-
-// addPartitionsFault is commitFault for a transaction's partitions.
-func addPartitionsFault(resp *kmsg.AddPartitionsToTxnResponse) int16 {
-	for i := range resp.Topics {
-		for j := range resp.Topics[i].Partitions {
-			if code := resp.Topics[i].Partitions[j].ErrorCode; code != 0 && isClientFault(kafkaproto.ErrorForCode(code)) {
-				return code
-			}
-		}
-	}
-	return 0
+	return code
 }
 
 // maxSimilarLines limits the lines per logInterval that differ only in what a client can choose freely, such as its id.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 const (
@@ -43,18 +45,21 @@ func serveClients(s *Server, r *request, body []byte, authorize func(kmsg.ACLOpe
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("malformed request for clients: %w", err)
 	}
-	operation := kmsg.ACLOperationDescribe
-	if req.Local {
-		operation = kmsg.ACLOperationClusterAction
-	}
-	if err := authorize(operation); err != nil {
-		return nil, err
-	}
 	if err := req.Normalize(); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
 	if req.Local {
+		if err := authorize(kmsg.ACLOperationClusterAction); err != nil {
+			return nil, err
+		}
 		return json.Marshal(s.localClients(&req))
+	}
+	own := ownPrincipal(r)
+	onlyOwn := own != "" && req.SelectsPrincipal(own) && !r.may(describeCluster, clusterResource)
+	if !onlyOwn {
+		if err := authorize(kmsg.ACLOperationDescribe); err != nil {
+			return nil, err
+		}
 	}
 	if req.Topic != "" && r.authorize(describeTopic, req.Topic) != nil {
 		return nil, kafkaproto.ErrTopicAuthorizationFailed.With("DESCRIBE permission on topic %s is required", req.Topic)
@@ -66,9 +71,14 @@ func serveClients(s *Server, r *request, body []byte, authorize func(kmsg.ACLOpe
 		return nil, errPeerClosed
 	}
 	image := s.quorum.Image()
-	resp := s.collectClients(image, req)
+	var resp clientlist.Response
+	if onlyOwn {
+		resp = s.collectOwnClients(image, req, own)
+	} else {
+		resp = s.collectClients(image, req)
+	}
 	for i := range resp.Clients {
-		hideResources(r, &resp.Clients[i])
+		hideResources(r, &resp.Clients[i], own != "" && resp.Clients[i].Principal == own)
 	}
 	var truncated bool
 	resp.Clients, truncated = clientlist.Merge(&req, resp.Clients)
@@ -77,6 +87,31 @@ func serveClients(s *Server, r *request, body []byte, authorize func(kmsg.ACLOpe
 		return nil, kafkaproto.ErrUnknownTopicOrPartition.With("topic %s does not exist", req.Topic)
 	}
 	return json.Marshal(resp)
+}
+
+// ownPrincipal returns the caller's principal as the list has it. It is empty if that could stand for others too: for anonymous callers, and
+// for names that the list may have truncated.
+func ownPrincipal(r *request) string {
+	name := r.principal.String()
+	if *r.principal == security.Anonymous || len(name) > clientlist.MaxNameBytes-utf8.UTFMax || clientlist.Name(name) != name {
+		return ""
+	}
+	return name
+}
+
+// collectOwnClients is collectClients for exactly one principal. The filter alone would also select the user whose name is own.
+func (s *Server) collectOwnClients(image *controller.Image, req clientlist.Request, own string) clientlist.Response {
+	req.Principal = own
+	req.ByHost = false // the sums would have no principal
+	resp := s.collectClients(image, req)
+	resp.Clients = slices.DeleteFunc(resp.Clients, func(c clientlist.Client) bool { return c.Principal != own })
+	resp.OnlyPrincipal = own
+	return resp
+}
+
+// ReportPrincipals calls report with the bytes that each principal has produced and fetched on this broker, and its throttle time.
+func (s *Server) ReportPrincipals(report func(principal string, bytesIn, bytesOut int64, throttled time.Duration)) {
+	s.clients.ReportPrincipals(report)
 }
 
 func (s *Server) localClients(req *clientlist.Request) clientlist.Response {
@@ -148,11 +183,14 @@ func hideTopics(r *request, topics []clientlist.Topic, byteRate int64) (visible 
 }
 
 // hideResources removes the topics that the caller may not describe with their traffic, and the errors about such topics, groups and
-// transactional ids.
-func hideResources(r *request, c *clientlist.Client) {
+// transactional ids. Of the caller's own client, it keeps the denials of what that has named.
+func hideResources(r *request, c *clientlist.Client, isOwn bool) {
 	c.Writes, c.WriteByteRate = hideTopics(r, c.Writes, c.WriteByteRate)
 	c.Reads, c.ReadByteRate = hideTopics(r, c.Reads, c.ReadByteRate)
 	c.Errors = slices.DeleteFunc(c.Errors, func(e clientlist.Error) bool {
+		if isOwn && e.Named {
+			return false
+		}
 		switch e.ResourceType {
 		case "":
 			return false

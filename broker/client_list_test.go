@@ -12,6 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clients"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -330,6 +333,114 @@ func TestShutdownIsNoErrorOfAClient(t *testing.T) {
 		b.server.ServeKnown(theirs, AdminListener, security.Client{Principal: security.Anonymous})
 		if list := b.server.localClients(&clientlist.Request{}).Clients; len(list) != 0 || len(b.linesWith(shuttingDown)) != 1 {
 			t.Errorf("listed %+v, logged %q", list, b.logged.lines())
+		}
+	})
+}
+
+func TestRetriableErrorsAreListedOnceTheyPersist(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startGroups(t, logsInfo)
+		c := b.dialAs("app")
+		b.mustCommit(c, "billing", "t", 0, 1)
+		commit := func(generation int32) {
+			roundTrip[*kmsg.OffsetCommitResponse](c, &kmsg.OffsetCommitRequest{Version: 8, Group: "billing", Generation: generation, Topics: []kmsg.OffsetCommitRequestTopic{
+				{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}}},
+			}})
+		}
+		attempt := func() {
+			roundTrip[*kmsg.MetadataResponse](c, &kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new("misspelled")}}})
+			c.produce(produceRequest("t", 7, batchOf("x")))
+			c.mustProduce("t", 0, "another partition's success changes nothing")
+			roundTrip[*kmsg.HeartbeatResponse](c, &kmsg.HeartbeatRequest{Version: 3, Group: "billing", MemberID: "gone"})
+			commit(5)
+		}
+		for range 20 {
+			attempt()
+		}
+		if got := b.errorsOf("app"); got != "" {
+			t.Errorf("after a burst: %s", got)
+		}
+		commit(-1)
+		advance(clients.PersistentAfter)
+		attempt()
+		const unknown = "UNKNOWN_TOPIC_OR_PARTITION Metadata misspelled, UNKNOWN_TOPIC_OR_PARTITION Produce t"
+		if got := b.errorsOf("app"); got != unknown || len(b.linesWith("topic=misspelled")) != 1 {
+			t.Errorf("after a successful commit: %s, logged %q", got, b.logged.lines())
+		}
+		advance(3 * time.Minute)
+		commit(5)
+		if got := b.errorsOf("app"); !strings.Contains(got, "OffsetCommit billing") {
+			t.Errorf("after two rejected commits in a row: %s", got)
+		}
+	})
+}
+
+func TestSuccessEndsARetriableError(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		b.createTopic("orders", 1)
+		c := b.dialAs("app")
+		fetchInEpoch := func(epoch int32) int16 {
+			req := fetchRequest("orders", 0, 0)
+			req.Topics[0].Partitions[0].CurrentLeaderEpoch = epoch
+			return roundTrip[*kmsg.FetchResponse](c, req).Topics[0].Partitions[0].ErrorCode
+		}
+		for range 3 {
+			if failed, retried := fetchInEpoch(9), fetchInEpoch(-1); failed != kafkaproto.ErrUnknownLeaderEpoch.Num || retried != 0 {
+				t.Fatalf("errors %d and %d", failed, retried)
+			}
+			advance(time.Minute)
+		}
+		if got := b.errorsOf("app"); got != "" {
+			t.Errorf("listed %s", got)
+		}
+	})
+}
+
+func TestAutoCreationNamesTheTopicPolicy(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t)
+		limit := controller.ChangeConfig{Kind: controller.BrokerConfig, Set: map[string]*string{config.MinReplicasKey: new("2")}}
+		_, err := submit[[]controller.ChangeConfigsResult](b.server, controller.ChangeConfigs{Resources: []controller.ChangeConfig{limit}}, 0)
+		must(t, err)
+		req := &kmsg.MetadataRequest{Version: 9, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}}
+		code := roundTrip[*kmsg.MetadataResponse](b.dialAs("app"), req).Topics[0].ErrorCode
+		if got := b.listedClient("app").Errors; code != kafkaproto.ErrPolicyViolation.Num || len(got) != 1 || !strings.Contains(got[0].Reason, config.MinReplicasKey) {
+			t.Errorf("error %d, listed %+v", code, got)
+		}
+	})
+}
+
+func TestOwnErrorsDoNotRevealTheNameOfATopicID(t *testing.T) {
+	denial := func(topic string, named bool) clientlist.Error {
+		return clientlist.Error{ResourceType: clientlist.OnTopic, Resource: topic, Named: named}
+	}
+	bubble.Test(t, func(t *testing.T) {
+		rec := &recorder{checked: map[permission]bool{}, denies: func(permission) bool { return false }}
+		b := startBroker(t, func(s *brokerSetup) { s.authorizer = rec })
+		classified := b.createTopic("classified", 1)
+		rec.during(func(need permission) bool { return need == describeTopic }, func() {
+			roundTrip[*kmsg.MetadataResponse](b.dialAs("app"), &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: classified.ID}, {Topic: new("named")}}})
+		})
+		var got []clientlist.Error
+		for _, e := range b.server.localClients(&clientlist.Request{ID: new("app")}).Clients[0].Errors {
+			got = append(got, denial(e.Resource, e.Named))
+		}
+		if !slices.Equal(got, []clientlist.Error{denial("named", true), denial("classified", false)}) {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestAnonymousCallersHaveNoOwnClients(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		rec := &recorder{checked: map[permission]bool{}, denies: func(need permission) bool { return need == describeCluster }}
+		b := startBroker(t, func(s *brokerSetup) { s.authorizer = rec })
+		req, err := extension.Clients.Encode(clientlist.Request{})
+		must(t, err)
+		var resp clientlist.Response
+		if err := extension.Clients.Decode(roundTrip[*kmsg.DescribeClusterResponse](b.dial(), req), &resp); err == nil {
+			t.Errorf("listed %+v", resp)
 		}
 	})
 }

@@ -268,8 +268,8 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	if b.mustInclude(p, &result, &out, n, err) {
 		if err != nil { // a small request can get an error for each partition of a large session
 			b.f.r.chargeResponse(partitionCost / 4)
-			b.f.traceError(p.key, err)
 		}
+		b.f.traceOutcome(p, err)
 		out.ErrorCode = b.f.errorCode(err)
 		b.addLeader(&out, p, &result, err)
 		b.append(p.key, out)

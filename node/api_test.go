@@ -166,7 +166,7 @@ func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 			{v1.AccessServiceRemoveUsersProcedure, "DELETE /v1/users/carol", "", cluster, `"removed"`},
 			{v1.AccessServiceListQuotasProcedure, "GET /v1/quotas", "", cluster, `"defaultClientId":true`},
 			{v1.AccessServiceAlterQuotasProcedure, "PATCH /v1/quotas", `{"user":"alice","defaultClientId":true,"removeAll":true}`, cluster, `"before":1000000`},
-			{v1.ClientServiceListClientsProcedure, "GET /v1/clients", "", cluster, `"principal":"User:admin"`},
+			{v1.ClientServiceListClientsProcedure, "GET /v1/clients?principal=admin", "", cluster, `"principal":"User:admin"`},
 			{v1.TransactionServiceListTransactionsProcedure, "GET /v1/transactions", "", `{"transactions":[],`, `{"transactions":[],`},
 			{v1.TransactionServiceDescribeTransactionsProcedure, "GET /v1/transactions/x", "", id, "TRANSACTIONAL_ID_NOT_FOUND"},
 			{v1.TransactionServiceFindHangingTransactionsProcedure, "GET /v1/transactions:hanging?partitions=orders", "", "UNKNOWN_TOPIC_OR_PARTITION", `"transactions":[]`},

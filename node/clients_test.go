@@ -204,8 +204,15 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 				t.Errorf("filtering by %s: %v", topic, err)
 			}
 		}
-		if _, _, err := listClients(t, denied, cli.ListClientsOptions{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			t.Errorf("without DESCRIBE on the cluster: %v", err)
+		all, table, err = listClients(t, denied, cli.ListClientsOptions{})
+		if err != nil || len(all) != 2 || !strings.Contains(table, "group classified-group") || !strings.Contains(table, `Only the clients of "User:app"`) {
+			t.Errorf("without DESCRIBE on the cluster: %v:\n%s", err, table)
+		}
+		if _, _, err := listClients(t, denied, cli.ListClientsOptions{Principal: "admin"}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			t.Errorf("another principal without DESCRIBE on the cluster: %v", err)
+		}
+		if _, table, err := listClients(t, admin, cli.ListClientsOptions{ByPrincipal: true, Principal: "app"}); err != nil || strings.Count(table, "User:app") != 5 {
+			t.Errorf("want one sum and its four errors: %v:\n%s", err, table)
 		}
 
 		for _, page := range []string{"/clients", "/topics/orders/clients", "/client?id=%3Cb%3E%1B%5B2J"} {
@@ -221,8 +228,16 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 		web.expect("GET /clients?byHost=true", "", 200, "127.0.0.1")
 		web.expect("GET /v1/clients?id=greedy", "", 200, `"acks":["all"]`)
 		web.expect("GET /v1/clients?host=shop", "", 400, "is not an IP address")
+		web.expect("GET /clients?byPrincipal=true", "", 200, "User:admin")
+		web.expect("GET /v1/clients?byHost=true&byPrincipal=true", "", 400, "not by both")
+		web.expect("GET /metrics", "", 200, `streambus_principal_throttle_seconds_total{principal="User:admin"}`)
 		web.user = "app"
-		web.expect("GET /topics/orders/clients", "", 200, "needs the DESCRIBE permission on the cluster")
+		web.expect("GET /v1/clients?byHost=true", "", 200, `"onlyPrincipal":"User:app"`)
+		for _, page := range []string{"/clients", "/clients?byPrincipal=true", "/topics/orders/clients", "/client?id=greedy"} {
+			if text := web.must("GET "+page, ""); !strings.Contains(text, "Only the clients of User:app") || strings.Contains(text, "User:admin") {
+				t.Errorf("%s: %s", page, text)
+			}
+		}
 	})
 }
 

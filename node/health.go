@@ -76,6 +76,7 @@ func (n *Node) startMonitoring(links *link.Service, replicaCheck *replicacheck.S
 	n.metrics.WatchLimits(s.LimitUsage)
 	n.metrics.WatchJobs(n.monitor.Local.Jobs)
 	if n.settings.broker {
+		n.metrics.WatchPrincipals(n.server.ReportPrincipals)
 		s.Links = links.Figures
 		s.Lag = n.lag
 		s.Iceberg = n.stores.iceberg.LocalStatus

@@ -42,7 +42,7 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationClusterAction:   health.Request{Local: true},
 	},
 	extension.Clients: {
-		kmsg.ACLOperationDescribe:      clientlist.Request{},
+		kmsg.ACLOperationDescribe:      clientlist.Request{Principal: "another"},
 		kmsg.ACLOperationClusterAction: clientlist.Request{Local: true},
 	},
 	extension.ImportBack: {kmsg.ACLOperationAlterConfigs: extension.Raw(cli.AskPlan)},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,13 +16,14 @@ import (
 
 // ListClientsOptions selects clients. An empty filter selects all.
 type ListClientsOptions struct {
-	ID        *string // the client id, which may be empty
-	Topic     string  // also limits the byte rates to this topic
-	Host      string  // an IP address
-	Principal string  // User:NAME or NAME
-	ByHost    bool    // add up the clients of each host
-	Order     string  // rate (the default), requests, connections, errors or id
-	Limit     int     // return only the first clients; 0: all
+	ID          *string // the client id, which may be empty
+	Topic       string  // also limits the byte rates to this topic
+	Host        string  // an IP address
+	Principal   string  // User:NAME or NAME
+	ByHost      bool    // add up the clients of each host
+	ByPrincipal bool    // add up the clients of each principal
+	Order       string  // rate (the default), requests, connections, errors or id
+	Limit       int     // return only the first clients; 0: all
 }
 
 // ListClients returns the clients of all brokers. If the list is incomplete, other than by Limit, it also returns an error that joins the
@@ -41,6 +43,8 @@ func DescribeClients(ctx context.Context, t Target, id string, o ListClientsOpti
 	switch {
 	case list == nil:
 		return nil, err
+	case len(list.Clients) == 0 && list.OnlyPrincipal != "":
+		return nil, errors.Join(err, fmt.Errorf("no matching client of %s has the id %.255q; those of other principals need DESCRIBE on the cluster", list.OnlyPrincipal, id))
 	case len(list.Clients) == 0:
 		return nil, errors.Join(err, fmt.Errorf("no matching client with the id %.255q has been seen in the last %.0f minutes", id, clientlist.Retention.Minutes()))
 	}
@@ -48,14 +52,15 @@ func DescribeClients(ctx context.Context, t Target, id string, o ListClientsOpti
 }
 
 type clientList struct {
-	Clients   []clientlist.Client `json:"clients"`
-	Truncated bool                `json:"truncated"`
+	Clients       []clientlist.Client `json:"clients"`
+	Truncated     bool                `json:"truncated"`
+	OnlyPrincipal string              `json:"onlyPrincipal"` // see clientlist.Response
 
-	byHost bool
+	byHost, byPrincipal bool
 }
 
 func listClients(ctx context.Context, t Target, o ListClientsOptions) (*clientList, error) {
-	req := clientlist.Request{ID: o.ID, Topic: o.Topic, Host: o.Host, Principal: o.Principal, ByHost: o.ByHost, Order: o.Order, Limit: o.Limit}
+	req := clientlist.Request{ID: o.ID, Topic: o.Topic, Host: o.Host, Principal: o.Principal, ByHost: o.ByHost, ByPrincipal: o.ByPrincipal, Order: o.Order, Limit: o.Limit}
 	if err := req.Normalize(); err != nil {
 		return nil, &UsageError{err}
 	}
@@ -70,6 +75,9 @@ func listClients(ctx context.Context, t Target, o ListClientsOptions) (*clientLi
 	if err != nil {
 		return nil, fmt.Errorf("list clients: %w", err)
 	}
+	if o.ByPrincipal && slices.ContainsFunc(resp.Clients, func(c clientlist.Client) bool { return c.Host != "" }) {
+		return nil, kafkaproto.ErrUnsupportedVersion.With("list clients: the broker runs release 0.9.0, which cannot add up clients by principal")
+	}
 	var errs []error
 	for _, gap := range resp.Gaps {
 		err := fmt.Errorf("clients of broker %d are missing: %s", gap.Node, gap.Reason)
@@ -79,9 +87,10 @@ func listClients(ctx context.Context, t Target, o ListClientsOptions) (*clientLi
 		errs = append(errs, err)
 	}
 	if resp.Truncated && len(resp.Clients) != o.Limit {
-		errs = append(errs, fmt.Errorf("the list is truncated after %d clients: filter it, or add up the clients by host", len(resp.Clients)))
+		errs = append(errs, fmt.Errorf("the list is truncated after %d clients: filter it, or add up the clients by host or principal", len(resp.Clients)))
 	}
-	return &clientList{Clients: resp.Clients, Truncated: resp.Truncated, byHost: o.ByHost}, errors.Join(errs...)
+	list := &clientList{Clients: resp.Clients, Truncated: resp.Truncated, OnlyPrincipal: resp.OnlyPrincipal, byHost: o.ByHost, byPrincipal: o.ByPrincipal}
+	return list, errors.Join(errs...)
 }
 
 // unavailableError has the code BROKER_NOT_AVAILABLE for the admin API, without that code's text.

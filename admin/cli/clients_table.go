@@ -16,16 +16,18 @@ const maxTopicsInCell = 2
 
 // WriteTable prints a line for each client, and then one for each of their errors.
 func (l *clientList) WriteTable(w io.Writer) error {
-	who := []string{"CLIENT", "HOST", "PRINCIPAL", "SOFTWARE"}
-	if l.byHost {
-		who = []string{"HOST"}
+	names := l.nameColumns()
+	isSum := l.byHost || l.byPrincipal
+	who := names
+	if !isSum {
+		who = append(who, "SOFTWARE")
 	}
 	t := NewTableWriter(w, append(who, "CONNECTIONS", "CONNECTS/S", "REQUESTS/S", "WRITE/S", "READ/S", "THROTTLED", "IDLE", "WRITES", "READS")...)
 	hasErrors := false
 	for i := range l.Clients {
 		c := &l.Clients[i]
 		cells := l.nameCells(c)
-		if !l.byHost {
+		if !isSum {
 			cells = append(cells, orDash(strings.Join(c.Software, ", ")))
 		}
 		t.Row(append(cells, c.Connections, rateCell(c.ConnectionRate), rateCell(c.RequestRate), sizeCell(w, &c.WriteByteRate), sizeCell(w, &c.ReadByteRate),
@@ -38,14 +40,14 @@ func (l *clientList) WriteTable(w io.Writer) error {
 	if l.Truncated {
 		fmt.Fprintf(w, "Only the first %d are shown.\n", len(l.Clients))
 	}
+	if l.OnlyPrincipal != "" {
+		fmt.Fprintf(w, "Only the clients of %q are shown. The others need DESCRIBE on the cluster.\n", l.OnlyPrincipal)
+	}
 	if !hasErrors {
 		return nil
 	}
 	fmt.Fprintln(w)
-	if !l.byHost {
-		who = []string{"CLIENT", "HOST", "PRINCIPAL"}
-	}
-	t = NewTableWriter(w, append(who, clientErrorColumns...)...)
+	t = NewTableWriter(w, append(names, clientErrorColumns...)...)
 	for i := range l.Clients {
 		for _, e := range l.Clients[i].Errors {
 			t.Row(append(l.nameCells(&l.Clients[i]), clientErrorCells(e)...)...)
@@ -54,9 +56,22 @@ func (l *clientList) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
+func (l *clientList) nameColumns() []string {
+	switch {
+	case l.byHost:
+		return []string{"HOST"}
+	case l.byPrincipal:
+		return []string{"PRINCIPAL"}
+	}
+	return []string{"CLIENT", "HOST", "PRINCIPAL"}
+}
+
 func (l *clientList) nameCells(c *clientlist.Client) []any {
-	if l.byHost {
+	switch {
+	case l.byHost:
 		return []any{c.Host}
+	case l.byPrincipal:
+		return []any{orDash(c.Principal)}
 	}
 	return []any{clientlist.Label(c.ID, c.OtherIDs), c.Host, orDash(c.Principal)}
 }

@@ -14,7 +14,8 @@ type clientService struct{}
 // ListClients implements v1.ClientServiceHandler.
 func (clientService) ListClients(ctx context.Context, req *v1.ListClientsRequest) (*v1.ListClientsResponse, error) {
 	list, err := cli.ListClients(ctx, target(ctx), cli.ListClientsOptions{
-		ID: req.Id, Topic: req.Topic, Host: req.Host, Principal: req.Principal, ByHost: req.ByHost, Order: req.OrderBy, Limit: int(req.Limit),
+		ID: req.Id, Topic: req.Topic, Host: req.Host, Principal: req.Principal, ByHost: req.ByHost, ByPrincipal: req.ByPrincipal,
+		Order: req.OrderBy, Limit: int(req.Limit),
 	})
 	if list == nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -27,6 +28,7 @@ func TestThePageDescribesEveryMetric(t *testing.T) {
 	node.WatchHealth(func() *health.Report { return &health.Report{} })
 	node.WatchJobs(func() []jobs.Status { return []jobs.Status{{Job: jobs.Backup}} })
 	node.WatchLimits(func() map[string]float64 { return map[string]float64{"groups": 0.5} })
+	node.WatchPrincipals(func(report func(string, int64, int64, time.Duration)) { report("User:app", 1, 1, time.Second) })
 	node.WatchIdentityProviders(func() []health.IdentityProvider {
 		return []health.IdentityProvider{{Kind: "ldap", Name: "ldaps://a", Reason: "tls"}}
 	})

@@ -15,18 +15,22 @@ import (
 func clients(v *visit) error {
 	v.Title = "Clients"
 	request := &v1.ListClientsRequest{
-		Topic: v.get("topic"), Host: v.get("host"), Principal: v.get("principal"), OrderBy: v.get("order"), ByHost: v.get("byHost") != "", Limit: pageSize,
+		Topic: v.get("topic"), Host: v.get("host"), Principal: v.get("principal"), OrderBy: v.get("order"), Limit: pageSize,
+		ByHost: v.get("byHost") != "", ByPrincipal: v.get("byPrincipal") != "",
 	}
 	byHost := strings.Join(when(request.ByHost, "true"), "")
+	byPrincipal := strings.Join(when(request.ByPrincipal, "true"), "")
 	words := flags("--topic", request.Topic, "--host", request.Host, "--principal", request.Principal, "--sort", request.OrderBy)
-	v.Command = command(append(append([]string{"client", "list"}, words...), when(request.ByHost, "--by-host")...)...)
-	v.Curl = v.shell.curl("/v1/clients", "topic", request.Topic, "host", request.Host, "principal", request.Principal, "orderBy", request.OrderBy, "byHost", byHost)
+	v.Command = command(slices.Concat([]string{"client", "list"}, words, when(request.ByHost, "--by-host"), when(request.ByPrincipal, "--by-principal"))...)
+	v.Curl = v.shell.curl("/v1/clients", "topic", request.Topic, "host", request.Host, "principal", request.Principal, "orderBy", request.OrderBy,
+		"byHost", byHost, "byPrincipal", byPrincipal)
 	v.add("").Form = &form{To: "/clients", Button: "Apply", Fields: []field{
 		{Name: "topic", Label: "Topic", Value: request.Topic},
 		{Name: "host", Label: "Host", Value: request.Host, Hint: "IP address"},
 		{Name: "principal", Label: "Principal", Value: request.Principal},
 		{Name: "order", Label: "Sort by", Kind: "choice", Value: request.OrderBy, Choices: clientlist.Orders},
 		{Name: "byHost", Label: "Add up by host", Kind: "check", Value: "true", Checked: request.ByHost},
+		{Name: "byPrincipal", Label: "Add up by principal", Kind: "check", Value: "true", Checked: request.ByPrincipal},
 	}}
 	found, err := v.listClients(request)
 	if err != nil {
@@ -34,27 +38,38 @@ func clients(v *visit) error {
 	}
 	list := v.add("")
 	list.Fresh = true
-	who := []string{"Client", "Host", "Principal"}
-	if request.ByHost {
-		who = []string{"Host"}
-	}
+	who, nameCells := clientNames(request)
 	list.Table = &table{
 		Class: "dense clients", Head: head(append(who, "Connections#", "Requests#", "Write#", "Read#", "Topics", "Status")...),
 		Empty: "No matching client has been seen in the last " + formatSeconds(clientlist.Retention.Seconds()) + ".",
 	}
 	for _, c := range found.Clients {
-		cells := []cell{clientName(c), hostCell(c), principalCell(c)}
-		if request.ByHost {
-			cells = []cell{hostCell(c)}
-		}
-		list.Table.addRow(append(cells,
+		list.Table.addRow(append(nameCells(c),
 			connectionsCell(c), numeric(formatRate(c.RequestRate)), byteRateCell(c.WriteByteRate), byteRateCell(c.ReadByteRate), clientTopics(c), clientStatus(c))...)
 	}
 	if found.Truncated {
 		list.addLine("faint", link{fmt.Sprintf("Only the first %d are shown. Filter or sort the list to see others.", len(found.Clients)), ""})
 	}
-	v.clientErrors(found.Clients, request.ByHost)
+	noteOnlyPrincipal(list, found)
+	v.clientErrors(found.Clients, request)
 	return nil
+}
+
+// clientNames returns the columns that identify a row of the list, and their cells.
+func clientNames(request *v1.ListClientsRequest) (columns []string, cells func(*v1.Client) []cell) {
+	switch {
+	case request.GetByHost():
+		return []string{"Host"}, func(c *v1.Client) []cell { return []cell{hostCell(c)} }
+	case request.GetByPrincipal():
+		return []string{"Principal"}, func(c *v1.Client) []cell { return []cell{principalCell(c)} }
+	}
+	return []string{"Client", "Host", "Principal"}, func(c *v1.Client) []cell { return []cell{clientName(c), hostCell(c), principalCell(c)} }
+}
+
+func noteOnlyPrincipal(s *part, found *v1.ListClientsResponse) {
+	if found.OnlyPrincipal != "" {
+		s.addLine("faint", link{"Only the clients of " + exactName(found.OnlyPrincipal) + " are shown. The others need the DESCRIBE permission on the cluster.", ""})
+	}
 }
 
 func (v *visit) listClients(request *v1.ListClientsRequest) (*v1.ListClientsResponse, error) {
@@ -81,7 +96,9 @@ func clientDetail(v *visit) error {
 		return err
 	}
 	if len(found.Clients) == 0 {
-		v.add("").addLine("empty", link{"This client has not been seen in the last " + formatSeconds(clientlist.Retention.Seconds()) + ".", ""})
+		missing := v.add("")
+		missing.addLine("empty", link{"This client has not been seen in the last " + formatSeconds(clientlist.Retention.Seconds()) + ".", ""})
+		noteOnlyPrincipal(missing, found)
 	}
 	for _, c := range found.Clients {
 		v.clientSections(c, len(found.Clients) > 1 || id == "")
@@ -152,19 +169,20 @@ func topicClients(v *visit) error {
 
 func (v *visit) writersAndReaders(found *v1.ListClientsResponse) {
 	recently := " in the last " + formatSeconds(clientlist.Retention.Seconds()) + "."
-	who := []string{"Client", "Host", "Principal"}
+	who, nameCells := clientNames(nil)
 	writers, readers := v.add("Writers"), v.add("Readers")
 	writers.Fresh, readers.Fresh = true, true
 	writers.Table = &table{Class: "dense clients", Head: head(slices.Concat(who, writeColumns)...), Empty: "No client has written to this topic" + recently}
 	readers.Table = &table{Class: "dense clients", Head: head(slices.Concat(who, readColumns)...), Empty: "No client has read this topic" + recently}
-	if found.Truncated || len(found.Errors) > 0 {
+	if found.Truncated || len(found.Errors) > 0 || found.OnlyPrincipal != "" {
 		writers.Table.Empty, readers.Table.Empty = "None found, but the list is incomplete.", "None found, but the list is incomplete."
 	}
 	if found.Truncated {
 		writers.addLine("faint", link{fmt.Sprintf("Only the %d busiest clients are shown.", len(found.Clients)), ""})
 	}
+	noteOnlyPrincipal(writers, found)
 	for _, c := range found.Clients {
-		names := []cell{clientName(c), hostCell(c), principalCell(c)}
+		names := nameCells(c)
 		for _, t := range c.Writes {
 			writers.Table.addRow(slices.Concat(names, writeCells(t))...)
 		}
@@ -172,25 +190,24 @@ func (v *visit) writersAndReaders(found *v1.ListClientsResponse) {
 			readers.Table.addRow(slices.Concat(names, readCells(t))...)
 		}
 	}
-	v.clientErrors(found.Clients, false)
+	v.clientErrors(found.Clients, nil)
 }
 
 // clientErrors adds a table with the errors of all clients.
-func (v *visit) clientErrors(list []*v1.Client, byHost bool) {
-	who := []string{"Client", "Host"}
-	if byHost {
-		who = who[1:]
+func (v *visit) clientErrors(list []*v1.Client, request *v1.ListClientsRequest) {
+	who, nameCells := clientNames(request)
+	if !request.GetByHost() && !request.GetByPrincipal() { // the reasons need the width
+		who = []string{"Client", "Host"}
+		nameCells = func(c *v1.Client) []cell {
+			return []cell{{Text: clientlist.Label(c.Id, c.OtherIds), To: clientPage(c)}, hostCell(c)}
+		}
 	}
 	failures := v.add("Errors")
 	failures.Fresh = true
 	failures.Table = &table{Class: "dense clients", Head: head(slices.Concat(who, errorColumns)...), Empty: "These clients have had no recent errors."}
 	for _, c := range list {
-		names := []cell{{Text: clientlist.Label(c.Id, c.OtherIds), To: clientPage(c)}, hostCell(c)}
-		if byHost {
-			names = names[1:]
-		}
 		for _, e := range c.Errors {
-			failures.Table.addRow(slices.Concat(names, errorCells(e))...)
+			failures.Table.addRow(slices.Concat(nameCells(c), errorCells(e))...)
 		}
 	}
 }
@@ -232,7 +249,12 @@ func hostCell(c *v1.Client) cell {
 	return cell{Text: c.Host, To: buildURL("/clients", "host", c.Host), Class: "whole"}
 }
 
-func principalCell(c *v1.Client) cell { return text(cmp.Or(exactName(c.Principal), "–")) }
+func principalCell(c *v1.Client) cell {
+	if c.Principal == "" {
+		return text("–")
+	}
+	return cell{Text: exactName(c.Principal), To: buildURL("/clients", "principal", c.Principal)}
+}
 
 // connectionsCell also shows the rate of new connections, if the client keeps reconnecting.
 func connectionsCell(c *v1.Client) cell {

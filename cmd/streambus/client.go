@@ -29,19 +29,22 @@ func newClientList(a *app) *cobra.Command {
 		Short: "List clients with their topics, rates and errors",
 		Long: `A client is the sum of the connections with the same client id, host and principal, on all brokers. It stays listed for
 10 minutes after it has left. Rates cover the last 15 to 30 seconds. A second table has the clients' latest errors, such
-as rejected records, missing ACLs, failed logins and exceeded quotas.
+as rejected records, missing ACLs, failed logins and exceeded quotas. Without DESCRIBE on the cluster, you see the clients
+of your own principal.
 
 The exit code is 1 if the list is incomplete, for example because a broker is down. Apache Kafka does not track clients.`,
 		Example: `  streambus client list
   streambus client list --topic orders
   streambus client list --sort errors --limit 10
-  streambus client list --by-host --sort connections`,
+  streambus client list --by-host --sort connections
+  streambus client list --by-principal`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	clientFilters(a, c, &o)
 	choice(c, &o.Order, "sort", "", clientlist.Orders[0], "order of the clients", clientlist.Orders)
 	c.Flags().BoolVar(&o.ByHost, "by-host", false, "add up the clients of each host")
+	c.Flags().BoolVar(&o.ByPrincipal, "by-principal", false, "add up the clients of each principal")
 	c.Flags().IntVar(&o.Limit, "limit", 0, "show only the first clients; 0: all")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		return cli.ListClients(ctx, a.target(), o)

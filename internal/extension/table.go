@@ -31,7 +31,7 @@ type Call struct {
 	// ACLs are operations on the cluster. The broker checks a single one before the handler runs. Of several, the handler selects the one
 	// that the request needs. The ACL of API applies too (broker/apis.go).
 	ACLs []kmsg.ACLOperation
-	// TopicACLs is set instead of ACLs if the handler authorizes each topic or group.
+	// TopicACLs is set if the handler authorizes each topic, group or client, so that a request may need none of ACLs.
 	TopicACLs bool
 	// ErrUnsupported is returned for a broker that ignores the tag: Apache Kafka, or an older release.
 	ErrUnsupported error
@@ -63,8 +63,9 @@ var (
 		Late:           readOnly,
 	}
 	// Clients carries a clientlist.Request. A local one comes from another broker. It is not filtered by ACLs, so it needs CLUSTER_ACTION.
+	// Otherwise only the clients of other principals need DESCRIBE.
 	Clients = &Call{
-		Name: "clients", API: kmsg.DescribeCluster, Tag: 10228, MaxRequestBytes: 8192,
+		Name: "clients", API: kmsg.DescribeCluster, Tag: 10228, MaxRequestBytes: 8192, TopicACLs: true,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("the brokers do not track their clients: they run Apache Kafka or an older release"),
 		Late:           readOnly,

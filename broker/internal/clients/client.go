@@ -23,6 +23,8 @@ type Client struct {
 	lastSeen monotime.Atomic
 	writes   topicSet
 	reads    topicSet
+	totals   atomic.Pointer[totals]    // see principalTotals
+	streaks  atomic.Pointer[[]*streak] // replaced under mu instead of being changed, so that a success searches it without a lock
 
 	weight int64 // at its last departure; guarded by Table.mu
 
@@ -176,6 +178,7 @@ func (c *Client) Wrote(topic string, b Batch) {
 	}
 	u := c.use(&c.writes, topic)
 	u.bytes.total.Add(int64(b.Bytes))
+	c.principalTotals().bytesIn.Add(int64(b.Bytes))
 	u.records.total.Add(int64(b.Records))
 	u.batches.Add(1)
 	u.noteSettings(1<<uint(firstAcksBit+1+b.Acks) | 1<<uint(b.Codec))
@@ -196,6 +199,7 @@ func (c *Client) Read(topic string, bytes int) {
 	u := c.use(&c.reads, topic)
 	if bytes > 0 {
 		u.bytes.total.Add(int64(bytes))
+		c.principalTotals().bytesOut.Add(int64(bytes))
 	}
 }
 
@@ -271,6 +275,7 @@ func (c *Client) Throttled(d time.Duration, now monotime.Instant) {
 	if c == nil {
 		return
 	}
+	c.principalTotals().throttledNanos.Add(int64(d))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.throttled += d
@@ -294,6 +299,7 @@ func (c *Client) sweep(now, expired monotime.Instant) {
 		}
 	}
 	c.failures = slices.DeleteFunc(c.failures, func(f failure) bool { return f.at < expired })
+	c.endStreaks(func(s *streak) bool { return s.last < expired })
 	if c.throttledAt < expired {
 		c.throttled = 0
 	}

@@ -1,5 +1,6 @@
 // Package clients keeps a broker's account of its clients in memory: their topics, rates and errors. Package broker drives it, and passes
-// it the time. Read table.go, then client.go for the counters, and list.go for their result.
+// it the time. Read table.go, then client.go for the counters, and list.go for their result. streaks.go finds the retriable errors that
+// persist, and principals.go has the totals for metrics.
 //
 // A connection holds a pointer to its Client, whose counters are atomic. So a request takes no lock, allocates nothing and reads no clock,
 // unless it fails, is throttled, or is the first for its topic. Rates come from the counters' values at the last sweeps.
@@ -59,6 +60,7 @@ type Table struct {
 	limit         int64 // for each of the next two
 	topicBytes    atomic.Int64
 	departedBytes atomic.Int64
+	principals    principalTotals
 
 	mu        sync.Mutex // is locked before Client.mu
 	clients   map[Key]*Client
@@ -69,7 +71,9 @@ type Table struct {
 
 // NewTable returns a table that uses about maxBytes at most, in addition to a few KiB for each connection.
 func NewTable(maxBytes int64) *Table {
-	return &Table{limit: maxBytes / 2, clients: map[Key]*Client{}, departed: map[source]*departures{}}
+	return &Table{
+		limit: maxBytes / 2, clients: map[Key]*Client{}, departed: map[source]*departures{}, principals: principalTotals{byName: map[string]*totals{}},
+	}
 }
 
 func (t *Table) newClient(key Key, now monotime.Instant) *Client {
@@ -265,6 +269,9 @@ func (c *Client) recharge() {
 		}
 		for i := range c.failures {
 			bytes += len(c.failures[i].Resource) + len(c.failures[i].Reason)
+		}
+		for _, s := range c.streakList() {
+			bytes += failureCost + len(s.Resource)
 		}
 		next.departed = int64(bytes)
 	}

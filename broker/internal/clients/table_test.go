@@ -196,8 +196,12 @@ func TestCountingNeitherAllocatesNorLocks(t *testing.T) {
 		c.Requested(start)
 		c.Wrote("orders", Batch{Bytes: 100})
 		c.Read("orders", 100)
+		c.Settled(Target{"Produce", "orders", 0})
 	}
 	count()
+	c.Retrying(Target{"Produce", "orders", 1}, start)
+	table.principals.mu.Lock()
+	defer table.principals.mu.Unlock()
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	c.mu.Lock()
@@ -222,5 +226,49 @@ func BenchmarkProduce(b *testing.B) {
 				c.Wrote(topics[i%n], Batch{Bytes: 1000, Records: 10, Acks: -1})
 			}
 		})
+	}
+}
+
+func TestPrincipalTotalsAreBoundedAndOutliveClients(t *testing.T) {
+	table := NewTable(1 << 20)
+	for i := range maxPrincipals + 50 {
+		visit(table, Key{Principal: fmt.Sprint("User:", i)}, 10, start)
+	}
+	later := start.Add(2 * clientlist.Retention)
+	table.Sweep(later)
+	c := table.Attach(Key{ID: "again", Principal: "User:0"}, true, later)
+	c.Wrote("orders", Batch{Bytes: 1})
+	c.Read("orders", 2)
+	c.Throttled(time.Second, later)
+	got := map[string]string{}
+	table.ReportPrincipals(func(principal string, in, out int64, throttled time.Duration) {
+		got[principal] = fmt.Sprint(in, out, throttled)
+	})
+	if len(got) != maxPrincipals+1 || got["User:0"] != "11 2 1s" || got[otherPrincipals] != "500 0 0s" {
+		t.Errorf("%d principals, the first with %s, the others with %s", len(got), got["User:0"], got[otherPrincipals])
+	}
+}
+
+func TestStreaksAreBoundedAndExpire(t *testing.T) {
+	table := NewTable(1 << 20)
+	c := table.Attach(keyOf("app", "10.0.0.1"), true, start)
+	fail := func(topic int, partition int32, after time.Duration) bool {
+		return c.Retrying(Target{"Produce", fmt.Sprint(topic), partition}, start.Add(after))
+	}
+	for i := range 1000 {
+		fail(i/10, int32(i%10), 0)
+	}
+	if n := len(c.streakList()); n != maxStreaks {
+		t.Errorf("%d streaks", n)
+	}
+	if !fail(0, 0, PersistentAfter) || !fail(0, 1, PersistentAfter) {
+		t.Error("further errors have displaced the first streak")
+	}
+	if fail(500, 0, PersistentAfter) || !fail(500, 0, 2*PersistentAfter) {
+		t.Error("idle streaks have kept a new one from being followed")
+	}
+	table.Sweep(start.Add(2 * clientlist.Retention))
+	if fail(0, 0, 2*clientlist.Retention) {
+		t.Error("a streak has outlived the retention")
 	}
 }

@@ -6,6 +6,7 @@
 package clientlist
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -32,13 +33,14 @@ type Request struct {
 	// Local limits the list to the clients of the broker that receives the request.
 	Local bool `json:"local,omitempty"`
 
-	ID        *string `json:"id,omitempty"`
-	Topic     string  `json:"topic,omitempty"` // also limits the rates and errors to this topic
-	Host      string  `json:"host,omitempty"`
-	Principal string  `json:"principal,omitempty"` // User:NAME or NAME
-	ByHost    bool    `json:"byHost,omitempty"`    // adds up the clients of each host
-	Order     string  `json:"order,omitempty"`
-	Limit     int     `json:"limit,omitempty"` // 0 selects MaxClients
+	ID          *string `json:"id,omitempty"`
+	Topic       string  `json:"topic,omitempty"` // also limits the rates and errors to this topic
+	Host        string  `json:"host,omitempty"`
+	Principal   string  `json:"principal,omitempty"`   // User:NAME or NAME
+	ByHost      bool    `json:"byHost,omitempty"`      // adds up the clients of each host
+	ByPrincipal bool    `json:"byPrincipal,omitempty"` // adds up the clients of each principal; release 0.9.0 ignores it
+	Order       string  `json:"order,omitempty"`
+	Limit       int     `json:"limit,omitempty"` // 0 selects MaxClients
 }
 
 // Normalize checks the request, and converts its filters to the form in which brokers keep those values.
@@ -48,6 +50,8 @@ func (r *Request) Normalize() error {
 		return fmt.Errorf("unknown order %.40q (allowed: %s)", r.Order, strings.Join(Orders, ", "))
 	case r.Limit < 0 || r.Limit > MaxClients:
 		return fmt.Errorf("the limit %d is not between 1 and %d", r.Limit, MaxClients)
+	case r.ByHost && r.ByPrincipal:
+		return errors.New("clients can be added up by host or by principal, but not by both")
 	case len(r.Topic) > MaxNameBytes:
 		return fmt.Errorf("%.40q is too long for a topic name", r.Topic)
 	}
@@ -67,8 +71,12 @@ func (r *Request) Normalize() error {
 
 // Selects reports whether a client passes the filters other than Topic.
 func (r *Request) Selects(id, host, principal string) bool {
-	return (r.ID == nil || *r.ID == id) && (r.Host == "" || r.Host == host) &&
-		(r.Principal == "" || r.Principal == principal || r.Principal == strings.TrimPrefix(principal, "User:"))
+	return (r.ID == nil || *r.ID == id) && (r.Host == "" || r.Host == host) && r.SelectsPrincipal(principal)
+}
+
+// SelectsPrincipal reports whether a principal passes its filter.
+func (r *Request) SelectsPrincipal(principal string) bool {
+	return r.Principal == "" || r.Principal == principal || r.Principal == strings.TrimPrefix(principal, "User:")
 }
 
 // Name returns a text that a client has chosen as valid UTF-8 of at most MaxNameBytes.
@@ -83,6 +91,8 @@ type Response struct {
 	// Truncated is set if further clients match.
 	Truncated bool  `json:"truncated"`
 	Gaps      []Gap `json:"gaps,omitempty"`
+	// OnlyPrincipal is the caller, if the list has only its own clients because it may not describe the cluster.
+	OnlyPrincipal string `json:"onlyPrincipal,omitempty"`
 }
 
 // Gap says why clients or traffic of a broker may be missing.
@@ -159,6 +169,9 @@ type Error struct {
 	Reason string `json:"reason"`
 	Count  int64  `json:"count"`
 	AgeMs  int64  `json:"ageMs"`
+	// Named is set for a denial of a resource whose name the client has sent, as opposed to a topic id. Its own principal may then see the error
+	// without DESCRIBE on the resource.
+	Named bool `json:"named"`
 }
 
 // SameKind reports whether two errors are counted together.

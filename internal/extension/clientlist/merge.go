@@ -14,8 +14,8 @@ const (
 	maxListedTopics = 20_000
 )
 
-// Merge adds up the entries that belong to the same client, or with ByHost to the same host, and returns the first ones in the requested
-// order. It takes over the entries' slices.
+// Merge adds up the entries that belong to the same client, or as requested to the same host or principal, and returns the first ones in the
+// requested order. It takes over the entries' slices.
 func Merge(r *Request, entries []Client) (merged []Client, truncated bool) {
 	type key struct {
 		id, host, principal string
@@ -27,6 +27,8 @@ func Merge(r *Request, entries []Client) (merged []Client, truncated bool) {
 		c := &entries[i]
 		if r.ByHost {
 			c.ID, c.Principal, c.OtherIDs = "", "", false
+		} else if r.ByPrincipal {
+			c.ID, c.Host, c.OtherIDs = "", "", false
 		}
 		k := key{c.ID, c.Host, c.Principal, c.OtherIDs}
 		if sum := sums[k]; sum != nil {

@@ -40,8 +40,8 @@ var (
 
 // ClientServiceClient is a client for the streambus.v1.ClientService service.
 type ClientServiceClient interface {
-	// ListClients returns the clients of all brokers, including those that have left in the last 10 minutes. It needs DESCRIBE on the cluster,
-	// and omits the topics, groups and transactional ids that the caller may not describe.
+	// ListClients returns the clients of all brokers, including those that have left in the last 10 minutes. Without DESCRIBE on the cluster,
+	// it returns those of the caller's principal. It omits the topics, groups and transactional ids that the caller may not describe.
 	ListClients(context.Context, *ListClientsRequest) (*ListClientsResponse, error)
 }
 
@@ -53,8 +53,8 @@ func NewClientServiceClient(client *connect.Client) ClientServiceClient {
 
 // ClientServiceHandler is an implementation of the streambus.v1.ClientService service.
 type ClientServiceHandler interface {
-	// ListClients returns the clients of all brokers, including those that have left in the last 10 minutes. It needs DESCRIBE on the cluster,
-	// and omits the topics, groups and transactional ids that the caller may not describe.
+	// ListClients returns the clients of all brokers, including those that have left in the last 10 minutes. Without DESCRIBE on the cluster,
+	// it returns those of the caller's principal. It omits the topics, groups and transactional ids that the caller may not describe.
 	ListClients(context.Context, *ListClientsRequest) (*ListClientsResponse, error)
 }
 

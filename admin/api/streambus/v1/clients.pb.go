@@ -36,7 +36,9 @@ type ListClientsRequest struct {
 	// rate, requests, connections, errors or id. Empty: rate, the highest first.
 	OrderBy string `protobuf:"bytes,6,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
 	// Return only the first clients. Default and maximum: 5,000.
-	Limit         int32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit int32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Add up the clients of each principal. Their id and host are then empty. Not together with by_host.
+	ByPrincipal   bool `protobuf:"varint,8,opt,name=by_principal,json=byPrincipal,proto3" json:"by_principal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,13 +122,22 @@ func (x *ListClientsRequest) GetLimit() int32 {
 	return 0
 }
 
+func (x *ListClientsRequest) GetByPrincipal() bool {
+	if x != nil {
+		return x.ByPrincipal
+	}
+	return false
+}
+
 type ListClientsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Clients []*Client              `protobuf:"bytes,1,rep,name=clients,proto3" json:"clients,omitempty"`
 	// Further clients match.
 	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// Why the list is incomplete, other than by the limit in the request: for example, a broker has not responded.
-	Errors        []*Error `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty"`
+	Errors []*Error `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty"`
+	// The caller's principal, if only its clients are listed because it lacks DESCRIBE on the cluster. Otherwise empty.
+	OnlyPrincipal string `protobuf:"bytes,4,opt,name=only_principal,json=onlyPrincipal,proto3" json:"only_principal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +191,13 @@ func (x *ListClientsResponse) GetErrors() []*Error {
 		return x.Errors
 	}
 	return nil
+}
+
+func (x *ListClientsResponse) GetOnlyPrincipal() string {
+	if x != nil {
+		return x.OnlyPrincipal
+	}
+	return ""
 }
 
 // Client is the sum of the connections that have the same client id, host and principal. Rates are per second, over the last 15 to 30 seconds.
@@ -515,7 +533,9 @@ type ClientError struct {
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	Count  int64  `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	// The time since the latest one.
-	AgeMs         int64 `protobuf:"varint,7,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	AgeMs int64 `protobuf:"varint,7,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// A denial of a resource that the client has named itself. The client's principal sees it even without DESCRIBE on the resource.
+	Named         bool `protobuf:"varint,8,opt,name=named,proto3" json:"named,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -599,11 +619,18 @@ func (x *ClientError) GetAgeMs() int64 {
 	return 0
 }
 
+func (x *ClientError) GetNamed() bool {
+	if x != nil {
+		return x.Named
+	}
+	return false
+}
+
 var File_streambus_v1_clients_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_clients_proto_rawDesc = "" +
 	"\n" +
-	"\x1astreambus/v1/clients.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\"\xc2\x01\n" +
+	"\x1astreambus/v1/clients.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\"\xe5\x01\n" +
 	"\x12ListClientsRequest\x12\x13\n" +
 	"\x02id\x18\x01 \x01(\tH\x00R\x02id\x88\x01\x01\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x12\n" +
@@ -611,12 +638,14 @@ const file_streambus_v1_clients_proto_rawDesc = "" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x17\n" +
 	"\aby_host\x18\x05 \x01(\bR\x06byHost\x12\x19\n" +
 	"\border_by\x18\x06 \x01(\tR\aorderBy\x12\x14\n" +
-	"\x05limit\x18\a \x01(\x05R\x05limitB\x05\n" +
-	"\x03_id\"\x90\x01\n" +
+	"\x05limit\x18\a \x01(\x05R\x05limit\x12!\n" +
+	"\fby_principal\x18\b \x01(\bR\vbyPrincipalB\x05\n" +
+	"\x03_id\"\xb7\x01\n" +
 	"\x13ListClientsResponse\x12.\n" +
 	"\aclients\x18\x01 \x03(\v2\x14.streambus.v1.ClientR\aclients\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12+\n" +
-	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xef\x04\n" +
+	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\x12%\n" +
+	"\x0eonly_principal\x18\x04 \x01(\tR\ronlyPrincipal\"\xef\x04\n" +
 	"\x06Client\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tother_ids\x18\x02 \x01(\bR\botherIds\x12\x12\n" +
@@ -657,7 +686,7 @@ const file_streambus_v1_clients_proto_rawDesc = "" +
 	"\b_recordsB\n" +
 	"\n" +
 	"\b_batchesB\x0e\n" +
-	"\f_batch_bytes\"\xb9\x01\n" +
+	"\f_batch_bytes\"\xcf\x01\n" +
 	"\vClientError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x10\n" +
 	"\x03api\x18\x02 \x01(\tR\x03api\x12#\n" +
@@ -665,7 +694,8 @@ const file_streambus_v1_clients_proto_rawDesc = "" +
 	"\bresource\x18\x04 \x01(\tR\bresource\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x06 \x01(\x03R\x05count\x12\x15\n" +
-	"\x06age_ms\x18\a \x01(\x03R\x05ageMs2h\n" +
+	"\x06age_ms\x18\a \x01(\x03R\x05ageMs\x12\x14\n" +
+	"\x05named\x18\b \x01(\bR\x05named2h\n" +
 	"\rClientService\x12W\n" +
 	"\vListClients\x12 .streambus.v1.ListClientsRequest\x1a!.streambus.v1.ListClientsResponse\"\x03\x90\x02\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
