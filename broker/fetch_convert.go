@@ -5,31 +5,24 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/internal/concurrency/bufferpool"
-	"github.com/streambus/streambus/internal/disk/pagecache"
-	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
 
-// downConvert reads the n bytes of spans and converts them to the message set that a Fetch request of this version expects.
-func downConvert(spans []env.Span, n int, version int16) ([]byte, error) {
-	buf := bufferpool.Get(n)
-	defer bufferpool.Put(buf)
-	pagecache.Load(spans...)
-	at := 0
-	for _, span := range spans {
-		if m, err := span.File.ReadAt(buf[at:at+span.Len], span.Pos); m < span.Len {
-			return nil, kafkaproto.ErrKafkaStorageError.With("cannot read %s: %w", span.File.Name(), err)
-		}
-		at += span.Len
+// downConvert converts the batches of a read to the message set that a Fetch request of this version expects.
+func downConvert(read *log.Read, version int16) ([]byte, error) {
+	batches, err := read.Append(bufferpool.Get(read.Bytes)[:0])
+	defer bufferpool.Put(batches)
+	if err != nil {
+		return nil, kafkaproto.ErrKafkaStorageError.With("cannot read records for their conversion: %w", err)
 	}
 	magic := int8(0)
 	if version >= 2 {
 		magic = 1
 	}
-	set, err := kafkaproto.DownConvert(buf[:at], magic)
+	set, err := kafkaproto.DownConvert(batches, magic)
 	if errors.Is(err, kafkaproto.ErrCorruptMessage) {
-		for _, span := range spans {
+		for _, span := range read.Spans {
 			log.ReportSpan(span, err)
 		}
 	}

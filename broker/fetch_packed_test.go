@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/security"
 )
 
 func packableValue(i int) string { return strings.Repeat(fmt.Sprintf("value %03d ", i), 2000) }
@@ -123,16 +125,65 @@ func TestShareGroupGetsPackedRecordsUncompressed(t *testing.T) {
 	})
 }
 
+// awaitTiered waits until the offsets of t-0 below end are only in tiered storage.
+func awaitTiered(b *testBroker, end kafkaproto.Offset) {
+	testwait.Until(b.t, "the records leave the disk", func() bool {
+		advance(time.Second)
+		must(b.t, b.engine.Retain())
+		local, err := b.partition("t", 0).ListOffset(partition.ListRequest{Timestamp: partition.EarliestLocalTimestamp, CurrentLeaderEpoch: -1})
+		return err == nil && local.Offset == end
+	})
+}
+
+func TestPackingDoesNotShortenReadsOfUnpackedTieredRecords(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const batches, size = 100, 1500
+		b, _ := startTiered(t)
+		c := b.dial()
+		for range batches {
+			c.mustProduce("t", 0, strings.Repeat("x", size))
+		}
+		awaitTiered(b, 1+batches)
+		fillPacked(b, 0, 1)
+		req := fetchRequest("t", 0, 1)
+		req.MaxWaitMillis = 5000
+		if got := c.fetch(req).RecordBatches; len(got) < batches*size {
+			t.Errorf("the response has %d bytes", len(got))
+		}
+	})
+}
+
+// The broker estimates the size of a response from the last batch that it has packed, which here is far from typical.
+func TestQuotaCountsUnpackedBytes(t *testing.T) {
+	noise := make([]byte, 2000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	for name, last := range map[string]string{"too low": string(noise) + strings.Repeat("x", 2000), "too high": strings.Repeat("x", 900_000)} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				b := startBroker(t)
+				b.createTopic("t", 1)
+				fillPacked(b, 0, 5)
+				c := b.dial()
+				c.mustProduce("t", 0, last)
+				b.setQuota(security.ConsumerByteRate, 11_000) // admits the five batches at once, but no more
+				req := fetchRequest("t", 0, 0)
+				req.Version = 12
+				if got := c.fetch(req).RecordBatches; len(got) < 100_000 {
+					t.Fatalf("the first response has %d bytes", len(got))
+				}
+				if resp := roundTrip[*kmsg.FetchResponse](c, req); resp.ThrottleMillis == 0 || len(resp.Topics) > 0 {
+					t.Errorf("the second response is throttled for %d ms, and has %d topics", resp.ThrottleMillis, len(resp.Topics))
+				}
+			})
+		})
+	}
+}
+
 func TestTieredPackedRecordsAreFetchedUncompressed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b, _ := startTiered(t)
 		sent := fillPacked(b, 0, 3)
-		testwait.Until(t, "the records leave the disk", func() bool {
-			advance(time.Second)
-			must(t, b.engine.Retain())
-			local, err := b.partition("t", 0).ListOffset(partition.ListRequest{Timestamp: partition.EarliestLocalTimestamp, CurrentLeaderEpoch: -1})
-			return err == nil && local.Offset == 4
-		})
+		awaitTiered(b, 4)
 		req := fetchRequest("t", 0, 1)
 		req.MaxWaitMillis = 5000
 		for c, rest := b.dial(), sent; len(rest) > 0; {

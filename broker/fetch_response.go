@@ -55,11 +55,15 @@ func (f *fetch) respondError(err error) {
 func (f *fetch) respond(mayBlock bool) {
 	f.noteTopics()
 	f.notePositions()
+	estimate := f.bytesRead()
+	if f.throttled(estimate) { // before the records cost disk reads and CPU
+		return
+	}
 	f.verifyReads()
 	f.unpackReads()
 	bytes := f.bytesRead()
-	if f.throttled(bytes) {
-		return
+	if bytes != estimate && !f.session.follower {
+		f.r.recordUsage(security.ConsumerByteRate, float64(bytes-estimate))
 	}
 	f.r.bulk = bytes >= bulkBytes
 	b := newFetchBuilder(f)
@@ -103,19 +107,22 @@ func (f *fetch) respond(mayBlock bool) {
 	}
 }
 
-// unverifiedReads returns the reads whose records may have come from the disk.
-func (f *fetch) unverifiedReads() (reads []*log.Read) {
+// unverifiedReads yields the reads whose records may have come from the disk.
+func (f *fetch) unverifiedReads(yield func(*log.Read) bool) {
 	for p := f.session.first; p != nil; p = p.next {
-		if r := p.result.Read; r != nil && r.NeedsVerification() {
-			reads = append(reads, r)
+		if r := p.result.Read; r != nil && r.NeedsVerification() && !yield(r) {
+			return
 		}
 	}
-	return reads
 }
 
 // verifyReads replaces each read that has a corrupt batch with an error. It may wait for the disk.
 func (f *fetch) verifyReads() {
-	failed := log.VerifyReads(f.unverifiedReads()...)
+	var reads []*log.Read
+	for r := range f.unverifiedReads {
+		reads = append(reads, r)
+	}
+	failed := log.VerifyReads(reads...)
 	for p := f.session.first; p != nil && len(failed) > 0; p = p.next {
 		if err := failed[p.result.Read]; err != nil {
 			p.dropResult()
@@ -338,7 +345,7 @@ func (b *fetchBuilder) addRecords(out *kafkaproto.FetchResponsePartition, result
 		return result.RecordBytes(), nil
 	}
 	var err error
-	out.RecordBytes, err = downConvert(result.Read.Spans, result.Read.Bytes, b.f.version)
+	out.RecordBytes, err = downConvert(result.Read, b.f.version)
 	return len(out.RecordBytes), err
 }
 

@@ -132,16 +132,16 @@ func (f *fetch) readAgain() {
 		return
 	}
 	f.waiter.Arm()
-	enough := f.mayComplete() && f.readAll()
-	if enough && len(f.unverifiedReads()) == 0 {
+	if f.mayComplete() && f.readAll() {
+		for range f.unverifiedReads { // their verification may wait for the disk
+			f.releaseReads()
+			go f.forceComplete()
+			return
+		}
 		f.finish(false)
 		return
 	}
 	f.releaseReads()
-	if enough {
-		go f.forceComplete() // the verification may wait for the disk
-		return
-	}
 	if !f.dueAt.IsZero() { // the fetch is no longer idle: its records may be below min.bytes, or throttled
 		f.timer.Reset(max(f.dueAt.Sub(f.s.env.Clock.Now()), 0))
 		f.dueAt = time.Time{}

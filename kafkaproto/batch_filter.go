@@ -79,11 +79,10 @@ func (b Batch) AppendEmptied(dst []byte) []byte {
 }
 
 func (b Batch) finishFiltered(base, max Timestamp, count int32) {
-	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-lengthEnd))
 	binary.BigEndian.PutUint64(b[27:], uint64(base))
 	binary.BigEndian.PutUint64(b[35:], uint64(max))
 	binary.BigEndian.PutUint32(b[57:], uint32(count))
-	b.stampCRC()
+	b.stampLength()
 }
 
 // filter collects the records of a batch that are kept.

@@ -3,7 +3,9 @@ package log
 import (
 	"errors"
 	"iter"
+	"slices"
 
+	"github.com/streambus/streambus/internal/disk/pagecache"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -37,7 +39,7 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 				yield(nil, err)
 				return
 			}
-			data, err = read.CopyVerified(data[:0], next)
+			data, err = read.CopyVerified(slices.Grow(data[:0], read.Bytes)[:read.Bytes])
 			next = read.Next
 			read.Release()
 			for b := range kafkaproto.Batches(data) {
@@ -55,36 +57,36 @@ func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, 
 	}
 }
 
-// CopyVerified copies the batches of a read that started at from into the empty slice buf. With an error, it returns
-// the batches before the first corrupt one.
-func (r *Read) CopyVerified(buf []byte, from kafkaproto.Offset) ([]byte, error) {
-	data, err := r.Append(buf)
-	if err != nil {
-		return buf, err
+// CopySize returns the length of a buffer for CopyVerified that holds the batches within limit bytes, and at least one. It includes the
+// next header, because only that reveals a base offset that is too high.
+func (r *Read) CopySize(limit int) int {
+	if r.Bytes <= limit {
+		return r.Bytes
 	}
-	size, cause := verifyBatches(data, from, r.Next)
-	if cause != nil {
-		return data[:size], r.corruptAt(size, cause)
+	first := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
+	if _, err := r.ReadAt(first, 0); err != nil {
+		return r.Bytes // CopyVerified reports it
 	}
-	return data, nil
+	return min(max(limit, int(batchSize(first)), 0)+kafkaproto.BatchHeaderLen, r.Bytes)
 }
 
-// verifyBatches returns the size of the valid batches at the start of data, and why the next one is invalid. A batch's
-// checksum does not cover its base offset, so the batches must also be in order and end in [from, upTo).
-func verifyBatches(data []byte, from, upTo offset) (size int, cause error) {
-	for size < len(data) {
-		b, _, err := kafkaproto.NextBatch(data[size:])
-		if err == nil {
-			err = b.CheckCRC()
-		}
-		if err != nil {
-			return size, err
-		}
-		if b.BaseOffset() < 0 || size > 0 && b.BaseOffset() < from || b.LastOffset() < from || b.LastOffset() >= upTo {
-			return size, errBatchOffsets
-		}
-		size += len(b)
-		from = b.NextOffset()
+// CopyVerified fills buf, whose length is Bytes or a CopySize, and returns the whole batches in it. With an error, it returns those before
+// the first corrupt one.
+func (r *Read) CopyVerified(buf []byte) ([]byte, error) {
+	pagecache.Load(r.Spans...)
+	if _, err := r.ReadAt(buf, 0); err != nil {
+		return buf[:0], err
 	}
-	return size, nil
+	size, cause := verifyBatches(buf, r.base, r.Next)
+	if cause == nil || (errors.Is(cause, errBatchTruncated) && size > 0 && len(buf) < r.Bytes) {
+		return buf[:size], nil
+	}
+	return buf[:size], r.corruptAt(size, cause)
+}
+
+// verifyBatches is spanVerifier.verify for batches in memory.
+func verifyBatches(data []byte, from, upTo offset) (size int, cause error) {
+	v := spanVerifier{data: data}
+	end, cause := v.verify(0, int64(len(data)), from, upTo)
+	return int(end), cause
 }

@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"io"
 	"slices"
 	"sync"
 
@@ -118,14 +119,26 @@ func (r *Read) corruptAt(n int, cause error) error {
 func (r *Read) Append(dst []byte) ([]byte, error) {
 	pagecache.Load(r.Spans...)
 	dst = slices.Grow(dst, r.Bytes)
-	for _, s := range r.Spans {
-		from := len(dst)
-		dst = dst[:from+s.Len]
-		if _, err := s.File.ReadAt(dst[from:], s.Pos); err != nil {
-			return dst[:from], err
+	n, err := r.ReadAt(dst[len(dst):][:r.Bytes], 0)
+	return dst[:len(dst)+n], err
+}
+
+// ReadAt implements io.ReaderAt for the spans as one sequence of bytes. It does not verify them.
+func (r *Read) ReadAt(p []byte, off int64) (n int, err error) {
+	for spans := r.Spans; n < len(p); spans = spans[1:] {
+		if len(spans) == 0 {
+			return n, io.EOF
 		}
+		s := &spans[0]
+		if size := min(s.Len-int(off), len(p)-n); size > 0 {
+			if _, err := s.File.ReadAt(p[n:][:size], s.Pos+off); err != nil {
+				return n, err
+			}
+			n += size
+		}
+		off = max(off-int64(s.Len), 0)
 	}
-	return dst, nil
+	return n, nil
 }
 
 // Release releases the files of the spans.
@@ -376,6 +389,9 @@ func (c *collector) add(e *stored.Entry, begin, end int64, next offset) error {
 	source := f.spanSource(begin, end)
 	if err := source.probe(begin, n); err != nil {
 		return err
+	}
+	if len(c.out.Spans) == 0 {
+		c.out.base = e.Base
 	}
 	c.out.Spans = append(c.out.Spans, env.Span{File: source, Pos: begin, Len: n})
 	if c.needsVerification(source, begin) {

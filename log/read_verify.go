@@ -30,9 +30,10 @@ const (
 )
 
 var (
-	errBatchChecksum = errors.New("the batch's CRC is wrong")
-	castagnoli       = crc32.MakeTable(crc32.Castagnoli)
-	verifyBuffers    = sync.Pool{New: func() any { return new([verifyBufferBytes]byte) }}
+	errBatchTruncated = errors.New("the batch is truncated")
+	errBatchChecksum  = errors.New("the batch's CRC is wrong")
+	castagnoli        = crc32.MakeTable(crc32.Castagnoli)
+	verifyBuffers     = sync.Pool{New: func() any { return new([verifyBufferBytes]byte) }}
 )
 
 // unverifiedSpan is a span of whole batches, whose offsets must be in [from, upTo).
@@ -93,11 +94,11 @@ func VerifyReads(reads ...*Read) (failed map[*Read]error) {
 			}
 			v.begin(spans[i].source, spans[joined-1].end)
 		}
-		err := v.verify(&spans[i])
+		err := v.verifySpan(&spans[i])
 		if err != nil && v.end > spans[i].end { // a read may have failed in a later span
 			joined = i + 1
 			v.begin(spans[i].source, spans[i].end)
-			err = v.verify(&spans[i])
+			err = v.verifySpan(&spans[i])
 		}
 		if err != nil {
 			if failed == nil {
@@ -133,6 +134,7 @@ type spanVerifier struct {
 	end    int64  // of the range
 	data   []byte // the part of buf that has the bytes from pos on
 	pos    int64
+	packed bool // verify has met a packed batch
 }
 
 func (v *spanVerifier) begin(source *spanFile, end int64) {
@@ -152,41 +154,47 @@ func (v *spanVerifier) bytesAt(pos, n int64) ([]byte, error) {
 	return v.data[pos-v.pos:], nil
 }
 
-func (v *spanVerifier) verify(s *unverifiedSpan) error {
-	corrupt := func(pos int64, cause error) error {
-		ReportSpan(s.span(), cause)
-		return asStorageError(&CorruptionError{File: s.source.Name(), Position: pos, Detail: cause.Error()})
+func (v *spanVerifier) verifySpan(s *unverifiedSpan) error {
+	v.packed = false
+	pos, cause := v.verify(s.begin, s.end, s.from, s.upTo)
+	if v.packed && !s.read.MayBePacked {
+		s.read.notePacked()
 	}
-	for pos, from := s.begin, s.from; pos < s.end; {
-		if s.end-pos < kafkaproto.BatchHeaderLen {
-			return corrupt(pos, format.ErrFrameShape)
+	if cause == nil || errors.Is(cause, kafkaproto.ErrKafkaStorageError) { // a failed read has reported itself
+		return cause
+	}
+	ReportSpan(s.span(), cause)
+	return asStorageError(&CorruptionError{File: s.source.Name(), Position: pos, Detail: cause.Error()})
+}
+
+// verify returns where the valid batches in [pos, end) end, and why the next one is invalid. Their offsets must ascend within [from, upTo).
+func (v *spanVerifier) verify(pos, end int64, from, upTo offset) (validEnd int64, cause error) {
+	for pos < end {
+		if end-pos < kafkaproto.BatchHeaderLen {
+			return pos, errBatchTruncated
 		}
 		header, err := v.bytesAt(pos, kafkaproto.BatchHeaderLen)
 		if err != nil {
-			return err
+			return pos, err
 		}
 		b := kafkaproto.Batch(header)
-		end, want := pos+batchSize(b), b.CRC()
-		if b.Magic() != 2 || end < pos+kafkaproto.BatchHeaderLen || end > s.end {
-			return corrupt(pos, format.ErrFrameShape)
-		}
-		if !hasOffsetsIn(b, from, s.upTo) {
-			return corrupt(pos, errBatchOffsets)
+		next, want := pos+batchSize(b), b.CRC()
+		switch {
+		case b.Magic() != 2 || next < pos+kafkaproto.BatchHeaderLen:
+			return pos, format.ErrFrameShape
+		case !hasOffsetsIn(b, from, upTo):
+			return pos, errBatchOffsets
+		case next > end:
+			return pos, errBatchTruncated
 		}
 		from = b.NextOffset()
-		if b.IsPacked() && !s.read.MayBePacked {
-			s.read.notePacked()
+		v.packed = v.packed || b.IsPacked()
+		if got, err := v.checksum(pos+kafkaproto.PrefixLen, next); err != nil || got != want {
+			return pos, cmp.Or(err, errBatchChecksum)
 		}
-		got, err := v.checksum(pos+kafkaproto.PrefixLen, end)
-		if err != nil {
-			return err
-		}
-		if got != want {
-			return corrupt(pos, errBatchChecksum)
-		}
-		pos = end
+		pos = next
 	}
-	return nil
+	return pos, nil
 }
 
 // notePacked records that the log has packed batches from before the engine was opened.

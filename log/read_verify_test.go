@@ -171,3 +171,35 @@ func TestPartialReadFindsWrongOffsets(t *testing.T) {
 		})
 	}
 }
+
+// The wrong base offset leaves the last offset within those of the read. The shorter copy ends after that batch.
+func TestCopyFindsWrongBaseOffsets(t *testing.T) {
+	t.Parallel()
+	const baseEnd = 8
+	for name, bit := range map[string]int64{"lower": 8*baseEnd - 2, "higher": 8*baseEnd - 1} {
+		testwait.Run(t, name, func(t *testing.T) {
+			d := newFailingDisk(t)
+			for _, records := range [][]int{{1}, {4, 4, 4}} { // the second frame begins at offset 10
+				var data []byte
+				for _, n := range records {
+					data = append(data, spec{n: n, size: 300}.batch(t)...)
+				}
+				written := make(chan error, 1)
+				_, err := d.victim.Append(Append{Data: data, Done: func(err error) { written <- err }})
+				must(t, errors.Join(err, <-written))
+				closeEngine(t, d.e)
+				d.start()
+			}
+			r := consumerRead(t, d.victim, 10, nil)
+			if got, err := r.CopyVerified(make([]byte, r.CopySize(1))); err != nil || len(got) != r.Bytes/3 || r.CopySize(1) > r.Bytes/2 {
+				t.Fatalf("%d of %d intact bytes were copied: %v", len(got), r.Bytes, err)
+			}
+			flipBit(d.world, r.Spans[0].File.(*spanFile).owner.path, 8*r.Spans[0].Pos+bit)
+			for _, size := range []int{r.CopySize(1), r.Bytes} {
+				if _, err := r.CopyVerified(make([]byte, size)); !errors.Is(err, ErrCorrupt) {
+					t.Errorf("a copy of %d bytes: %v", size, err)
+				}
+			}
+		})
+	}
+}

@@ -320,7 +320,8 @@ type Read struct {
 	// opened, only VerifyReads finds that out.
 	MayBePacked bool
 
-	log        *Log // set with unverified
+	base       offset // no batch begins below it
+	log        *Log   // set with unverified
 	files      []*file
 	pinned     []pinnedSpan
 	unverified []unverifiedSpan

@@ -124,19 +124,11 @@ func (r *ReadRequest) maxUnpacked() int {
 	return min(r.MaxBytes, cmp.Or(r.MaxUnpackedBytes, r.MaxBytes))
 }
 
-// tieredLimit is storedLimit for tiered storage, which learns only during the read whether it has packed batches.
-func (s *packingState) tieredLimit(r *ReadRequest) int {
-	if share := s.share.Load(); share == 0 || share >= wholeShare {
-		return r.MaxBytes
-	}
-	return s.storedLimit(r.maxUnpacked())
-}
-
 func (p *Partition) setConsumerRead(r *ReadRequest, read *log.Read, res *ReadResult) {
 	res.Read = read
 	res.from = r.Offset
 	res.packing = &p.packing
-	res.referencedBytes += p.packing.expansion(read)
+	res.referencedBytes += min(p.packing.expansion(read), max(r.MaxBytes-read.Bytes, 0)) // a quota would never admit more
 }
 
 // NeedsUnpack reports whether a consumer's result may have packed batches. log.VerifyReads may make it true.
@@ -153,26 +145,27 @@ func (r *ReadResult) Unpack(maxBytes, maxHeld int, minOneBatch bool) (held int, 
 	}
 	read := r.Read
 	r.referencedBytes = 0
-	buf := bufferpool.Get(read.Bytes)
+	limit := min(maxBytes, maxHeld)
+	buf := bufferpool.Get(read.CopySize(limit)) // no batch shrinks when it is unpacked
 	defer bufferpool.Put(buf)
-	stored, err := read.CopyVerified(buf[:0], r.from)
+	stored, err := read.CopyVerified(buf)
 	if err != nil {
 		read.Release()
 		r.Read = nil
 		return 0, storageError(err)
 	}
-	if !kafkaproto.HasPacked(stored) {
+	if len(stored) == read.Bytes && !kafkaproto.HasPacked(stored) {
 		read.MayBePacked = false
 		r.packing.noteSizes(1, 1)
 		return 0, nil
 	}
-	leading, size, last := kafkaproto.FitUnpacked(stored, min(maxBytes, maxHeld), minOneBatch)
+	leading, size, last := kafkaproto.FitUnpacked(stored, limit, minOneBatch)
 	if last == nil {
 		r.Discard()
 		return 0, nil
 	}
 	next := read.Next
-	if len(leading) < len(stored) {
+	if len(leading) < read.Bytes {
 		next = last.NextOffset()
 		r.More = true
 	}

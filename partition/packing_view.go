@@ -1,8 +1,6 @@
 package partition
 
 import (
-	"io"
-
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -20,25 +18,6 @@ func (f *unpackingFile) ReadAt(p []byte, off int64) (int, error) { return f.view
 
 // unpackingRead returns a read of the first batch of stored, and takes that over.
 func unpackingRead(stored *log.Read, first kafkaproto.Batch, next kafkaproto.Offset) *log.Read {
-	view := kafkaproto.NewUnpackedView(first, joinedSpans(stored.Spans))
+	view := kafkaproto.NewUnpackedView(first, stored)
 	return log.ReadOf([]env.Span{{File: &unpackingFile{view: view}, Len: view.Len()}}, next, stored.Release)
-}
-
-// joinedSpans reads spans as one sequence of bytes.
-type joinedSpans []env.Span
-
-func (spans joinedSpans) ReadAt(p []byte, off int64) (n int, err error) {
-	for _, s := range spans {
-		if size := min(int64(s.Len)-off, int64(len(p)-n)); size > 0 {
-			if _, err := s.File.ReadAt(p[n:][:size], s.Pos+off); err != nil {
-				return n, err
-			}
-			n += int(size)
-		}
-		off = max(off-int64(s.Len), 0)
-	}
-	if n < len(p) {
-		return n, io.EOF
-	}
-	return n, nil
 }

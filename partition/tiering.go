@@ -196,8 +196,8 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		location = new(remotelog.Location)
 	}
 	read, aborted, err := t.lead.Read(remotelog.ReadRequest{
-		Offset: r.Offset, UpTo: bound, MaxBytes: p.packing.tieredLimit(r), MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted,
-		Location: location, Download: r.download(),
+		Offset: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted,
+		Location: location, Download: r.download(), PackedMaxBytes: p.packing.storedLimit(r.maxUnpacked()),
 	})
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // no record exists between this offset and the local log start offset
 		local := *r

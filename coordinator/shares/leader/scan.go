@@ -64,21 +64,18 @@ func (limit *scanLimit) reachedWith(b delivery.LogBatch) bool {
 	return limit.records <= 0 || b.Last >= limit.upTo
 }
 
-// scan decodes batch headers until the limit is reached. A batch from tiered storage may continue in the next span.
+// scan decodes batch headers until the limit is reached.
 func (f *scanResult) scan(limit scanLimit) error {
 	pagecache.Load(f.Spans...)
 	var buf [headerBytes]byte
 	var window []byte // the buffered bytes starting at pos
-	spans, base := f.Spans, 0
 	for pos := 0; pos < f.Bytes; {
 		if len(window) < kafkaproto.BatchHeaderLen {
-			for pos >= base+spans[0].Len {
-				base += spans[0].Len
-				spans = spans[1:]
+			if window = buf[:min(len(buf), f.Bytes-pos)]; len(window) < kafkaproto.BatchHeaderLen {
+				return kafkaproto.ErrCorruptMessage.With("truncated batch")
 			}
-			var err error
-			if window, err = readHeaders(buf[:], spans, pos-base); err != nil {
-				return err
+			if _, err := f.ReadAt(window, int64(pos)); err != nil {
+				return kafkaproto.ErrKafkaStorageError.With("cannot read batch headers: %w", err)
 			}
 		}
 		b := kafkaproto.Batch(window[:kafkaproto.BatchHeaderLen])
@@ -89,7 +86,7 @@ func (f *scanResult) scan(limit scanLimit) error {
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
 		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size, compressed: b.Codec() != kafkaproto.CodecNone && !b.IsReference()}
 		at.reference = b.IsReference()
-		if memory, ok := spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
+		if memory, ok := f.Spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
 			at.recordBytes = diskless.RecordBytes(memory.Bytes(int64(pos), size))
 		}
 		f.batches = append(f.batches, at)
@@ -101,22 +98,6 @@ func (f *scanResult) scan(limit scanLimit) error {
 		window = window[min(size, len(window)):]
 	}
 	return nil
-}
-
-// readHeaders reads at least one batch header into buf, starting at position pos of the first span.
-func readHeaders(buf []byte, spans []env.Span, pos int) ([]byte, error) {
-	have := 0
-	for _, span := range spans {
-		want := min(len(buf)-have, span.Len-pos)
-		if n, err := span.File.ReadAt(buf[have:have+want], span.Pos+int64(pos)); n < want {
-			return nil, kafkaproto.ErrKafkaStorageError.With("cannot read %s: %w", span.File.Name(), err)
-		}
-		if have += want; have >= kafkaproto.BatchHeaderLen {
-			return buf[:have], nil
-		}
-		pos = 0
-	}
-	return nil, kafkaproto.ErrCorruptMessage.With("truncated batch")
 }
 
 func (f *scanResult) logBatches() []delivery.LogBatch {

@@ -27,6 +27,8 @@ type ReadRequest struct {
 	// Location, unless nil, receives the location of the first batch.
 	Location *Location
 	Download Download
+	// PackedMaxBytes, unless it is 0, replaces MaxBytes if that reaches a packed batch.
+	PackedMaxBytes int
 }
 
 // Download says what a read does if its batches are not cached.
@@ -64,12 +66,18 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 		r.Offset = o.Next
 		return l.Read(r)
 	}
+	packed := p.hasPacked()
+	if packed && r.PackedMaxBytes > 0 && p.to-p.from > int64(r.PackedMaxBytes) {
+		p.release()
+		r.MaxBytes = r.PackedMaxBytes
+		r.PackedMaxBytes = 0
+		return l.Read(r)
+	}
 	spans, err := p.v.spans(p.from, p.to)
 	if err != nil {
 		p.release()
 		return nil, nil, err
 	}
-	packed := p.hasPacked()
 	if len(spans) == 0 {
 		p.release()
 	} else {
