@@ -100,7 +100,11 @@ func (im *Imported) checkKafkaCanRead(origin, now *controller.Image) error {
 func (b *Back) measure() error {
 	bytes := map[string]int64{}
 	for _, l := range b.logs {
-		bytes[l.dir] += log.Carry(l.log).SizeFrom(l.common)
+		size, err := l.newBytes()
+		if err != nil {
+			return fmt.Errorf("%s: %w", l.name, err)
+		}
+		bytes[l.dir] += size
 	}
 	for _, dir := range b.dirs {
 		b.Bytes += bytes[dir]

@@ -62,6 +62,32 @@ func (l *backLog) plan(dirs []string) error {
 	return nil
 }
 
+// newBytes estimates the unpacked size of the batches from common on. The log knows only their stored size, and reading them all would
+// take as long as the rollback, so a few batches stand for the others.
+func (l *backLog) newBytes() (int64, error) {
+	const samples = 4
+	first := max(l.common, l.ends.Start)
+	stored, unpacked := 0, 0
+	for i := range min(samples, l.ends.Next-first) {
+		from := first + (l.ends.Next-first)*(2*i+1)/(2*samples)
+		read, err := l.log.Read(log.ReadRequest{From: from, UpTo: l.ends.Next, MaxBytes: 1, MinOneBatch: true})
+		if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // retention continues
+			continue
+		} else if err != nil {
+			return 0, err
+		}
+		batches, err := read.AppendVerified(nil)
+		if read.Release(); err != nil {
+			return 0, err
+		}
+		for b := range kafkaproto.Batches(batches) {
+			stored += len(b)
+			unpacked += b.UnpackedLen()
+		}
+	}
+	return int64(float64(log.Carry(l.log).SizeFrom(l.common)) * max(float64(unpacked)/float64(max(stored, 1)), 1)), nil
+}
+
 // onlyTiered is the refusal for a log whose oldest records have left the disk.
 func onlyTiered(ends log.Ends) error {
 	return fmt.Errorf("offsets %d to %d are only in tiered storage, and import back cannot write them to Kafka's directories. To keep them, copy the "+
@@ -176,7 +202,7 @@ func (l *backLog) stageSegment(ctx context.Context, in *batchReader, base kafkap
 			}
 			in.skip(b)
 			end, l.records = b.NextOffset(), l.records+int64(b.NumRecords())
-			l.written(int64(len(b)))
+			l.written(int64(b.UnpackedLen()))
 			if b, err = kafkaimport.ForKafka(l.name.Topic, b, l.epoch); err != nil {
 				return fmt.Errorf("the batch below offset %d: %w", end, err)
 			}

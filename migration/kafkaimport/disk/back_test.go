@@ -11,8 +11,12 @@ import (
 )
 
 func appendAt(l *log.Log, offset kafkaproto.Offset) error {
+	return appendBatch(l, kafka.Batch(offset, 9, -1, []byte("new")))
+}
+
+func appendBatch(l *log.Log, batch []byte) error {
 	written := make(chan error, 1)
-	_, err := l.Append(log.Append{Data: kafka.Batch(offset, 9, -1, []byte("new")), Follower: true, Origin: log.OriginReplication, Done: func(err error) { written <- err }})
+	_, err := l.Append(log.Append{Data: batch, Follower: true, Origin: log.OriginReplication, Done: func(err error) { written <- err }})
 	if err != nil {
 		return err
 	}
@@ -102,6 +106,28 @@ func TestRollbackRefusesRecordsThatAreOnlyTiered(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "offsets 0 to 19") || !strings.Contains(err.Error(), "permanently deletes") {
 				t.Errorf("got %v, want the offsets and a warning of their deletion", err)
 			}
+		}
+	})
+}
+
+func TestRollbackPlansForTheUnpackedSize(t *testing.T) {
+	l, _ := layoutWith(t, changed(killed, remove(orders)))
+	imported(t, l, ImportOptions{})
+	serve(t, l, func(im *Imported, partition *log.Log) {
+		want := int64(0)
+		for range 10 {
+			b := kafka.Batch(partition.Ends().Next, 9, -1, make([]byte, 10_000))
+			want += int64(len(b))
+			check(t, appendBatch(partition, kafkaproto.Pack(make([]byte, len(b)), b)))
+		}
+		image, err := im.Image()
+		check(t, err)
+		back, err := im.PlanBack(image, image, func(kafkaproto.TopicPartition) *log.Log { return partition })
+		check(t, err)
+		written := int64(0)
+		check(t, back.Stage(t.Context(), func(n int64) { written += n }))
+		if written != want || back.Bytes < want*9/10 || back.Bytes > want*11/10 {
+			t.Errorf("planned %d bytes and reported %d, want %d", back.Bytes, written, want)
 		}
 	})
 }
