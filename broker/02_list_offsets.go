@@ -14,7 +14,7 @@ package broker
 //   - Nodes attach a consumer lag query to lookups of the latest offset (kafkaproto.TagUnreadFrom).
 //   - In a topic with delivery.delay.ms, the latest offset is that of the first record that is not due yet
 //     (partition/delay.go). A timestamp is a due time, and selects no offset past that one.
-//   - Lookups of the latest offset can also count or list waiting records (delay.go).
+//   - Lookups of the latest offset can also count or list waiting records (delay.go), and report kafkaproto.TagPackingSaving.
 //
 // Limitations:
 //   - Version 0 returns up to max_num_offsets offsets, newest first. Kafka returns segment base offsets, but StreamBus
@@ -175,6 +175,10 @@ func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsR
 			addUnread(part, p, &out)
 			l.addWaiting(part, p, &out)
 			l.addBackoffs(part, p, &out)
+			if kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagPackingSaving) {
+				received, saved := part.TopicSaving()
+				kafkaproto.PackingSaving{Broker: l.s.nodeID, ReceivedBytes: received, SavedBytes: saved}.SetIn(&out.UnknownTags)
+			}
 		}
 	}
 	if err == nil {

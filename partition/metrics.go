@@ -186,6 +186,13 @@ func (m *Manager) TopicTraffic() []TopicTraffic {
 	return all
 }
 
+// TopicSaving returns the BytesIn and PackingSavedBytes of the partition's topic.
+func (p *Partition) TopicSaving() (received, saved int64) {
+	t := p.topic.Load().traffic
+	saved = int64(t.packingSavedBytes.Load()) // first, so that it cannot exceed received
+	return int64(t.bytesIn.Load()), saved
+}
+
 // appended counts an append to a leader's log.
 func (t *traffic) appended(first, next kafkaproto.Offset, bytes int) {
 	t.messagesIn.Add(uint64(next - first))

@@ -21,6 +21,7 @@ type TopicDescription struct {
 	ReplicationFactor int                    `json:"replicationFactor"`
 	Partitions        []PartitionDescription `json:"partitions"`
 	Configs           map[string]string      `json:"configs,omitempty"` // set on the topic itself; nil if the broker doesn't serve DescribeConfigs
+	Packing           *PackingSaving         `json:"packing,omitempty"` // nil if no leader reports a saving
 
 	filteredOut int // partitions that Filter has removed
 }
@@ -61,6 +62,10 @@ func (d *TopicDescription) writeTable(w io.Writer) error {
 	fmt.Fprintln(w)
 	if len(d.Configs) > 0 {
 		fmt.Fprintf(w, "configs %s\n", joinConfigs(d.Configs))
+	}
+	if d.Packing != nil {
+		percent, detail := d.Packing.Describe(FormatBytes)
+		fmt.Fprintf(w, "packing saved %s: %s\n", percent, detail)
 	}
 	header := []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}
 	if d.delayed() {
@@ -157,6 +162,7 @@ func describeTopics(ctx context.Context, t Target, names []string, parts ...func
 	}
 	if len(parts) > 0 {
 		addDelayed(ctx, client, list)
+		addPacking(ctx, client, list)
 	}
 	return list, errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // pageSize is how many rows a list has.
@@ -47,6 +48,11 @@ func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
 		if tab := (link{"Waiting", topicPage(name, "/waiting")}); !slices.Contains(v.Tabs, tab) {
 			v.Tabs = append(v.Tabs, tab)
 		}
+	}
+	if p := t.Packing; p != nil {
+		saving := cli.PackingSaving{Brokers: p.Brokers, ReceivedBytes: p.ReceivedBytes, SavedBytes: p.SavedBytes}
+		percent, detail := saving.Describe(func(n int64) string { return formatBytes(float64(n)) })
+		v.Summary = append(v.Summary, stat{"Saved by packing", cell{Text: percent, Note: detail}})
 	}
 	return t, nil
 }

@@ -426,7 +426,9 @@ type TopicDescription struct {
 	ReplicationFactor int32                  `protobuf:"varint,4,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
 	Partitions        []*Partition           `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Topic-level overrides.
-	Configs       map[string]string `protobuf:"bytes,6,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Configs map[string]string `protobuf:"bytes,6,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Not set if no leader reports a saving.
+	Packing       *PackingSaving `protobuf:"bytes,7,opt,name=packing,proto3" json:"packing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -503,6 +505,75 @@ func (x *TopicDescription) GetConfigs() map[string]string {
 	return nil
 }
 
+func (x *TopicDescription) GetPacking() *PackingSaving {
+	if x != nil {
+		return x.Packing
+	}
+	return nil
+}
+
+// What packing has saved on each replica, of the batches that some brokers have received for a topic since they started.
+type PackingSaving struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The current leaders that have reported it.
+	Brokers       []int32 `protobuf:"varint,1,rep,packed,name=brokers,proto3" json:"brokers,omitempty"`
+	ReceivedBytes int64   `protobuf:"varint,2,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	SavedBytes    int64   `protobuf:"varint,3,opt,name=saved_bytes,json=savedBytes,proto3" json:"saved_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackingSaving) Reset() {
+	*x = PackingSaving{}
+	mi := &file_streambus_v1_topics_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackingSaving) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackingSaving) ProtoMessage() {}
+
+func (x *PackingSaving) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_topics_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackingSaving.ProtoReflect.Descriptor instead.
+func (*PackingSaving) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PackingSaving) GetBrokers() []int32 {
+	if x != nil {
+		return x.Brokers
+	}
+	return nil
+}
+
+func (x *PackingSaving) GetReceivedBytes() int64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *PackingSaving) GetSavedBytes() int64 {
+	if x != nil {
+		return x.SavedBytes
+	}
+	return 0
+}
+
 type Partition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Partition int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -525,7 +596,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[6]
+	mi := &file_streambus_v1_topics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +608,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[6]
+	mi := &file_streambus_v1_topics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +621,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Partition) GetPartition() int32 {
@@ -636,7 +707,7 @@ type WaitingRecords struct {
 
 func (x *WaitingRecords) Reset() {
 	*x = WaitingRecords{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[7]
+	mi := &file_streambus_v1_topics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +719,7 @@ func (x *WaitingRecords) String() string {
 func (*WaitingRecords) ProtoMessage() {}
 
 func (x *WaitingRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[7]
+	mi := &file_streambus_v1_topics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +732,7 @@ func (x *WaitingRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRecords.ProtoReflect.Descriptor instead.
 func (*WaitingRecords) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WaitingRecords) GetRecords() int64 {
@@ -704,7 +775,7 @@ type CreateTopicRequest struct {
 
 func (x *CreateTopicRequest) Reset() {
 	*x = CreateTopicRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[8]
+	mi := &file_streambus_v1_topics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +787,7 @@ func (x *CreateTopicRequest) String() string {
 func (*CreateTopicRequest) ProtoMessage() {}
 
 func (x *CreateTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[8]
+	mi := &file_streambus_v1_topics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +800,7 @@ func (x *CreateTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicRequest.ProtoReflect.Descriptor instead.
 func (*CreateTopicRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateTopicRequest) GetTopic() string {
@@ -797,7 +868,7 @@ type CreateTopicResponse struct {
 
 func (x *CreateTopicResponse) Reset() {
 	*x = CreateTopicResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[9]
+	mi := &file_streambus_v1_topics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +880,7 @@ func (x *CreateTopicResponse) String() string {
 func (*CreateTopicResponse) ProtoMessage() {}
 
 func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[9]
+	mi := &file_streambus_v1_topics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +893,7 @@ func (x *CreateTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTopicResponse.ProtoReflect.Descriptor instead.
 func (*CreateTopicResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CreateTopicResponse) GetName() string {
@@ -892,7 +963,7 @@ type AlterTopicRequest struct {
 
 func (x *AlterTopicRequest) Reset() {
 	*x = AlterTopicRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[10]
+	mi := &file_streambus_v1_topics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +975,7 @@ func (x *AlterTopicRequest) String() string {
 func (*AlterTopicRequest) ProtoMessage() {}
 
 func (x *AlterTopicRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[10]
+	mi := &file_streambus_v1_topics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +988,7 @@ func (x *AlterTopicRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterTopicRequest.ProtoReflect.Descriptor instead.
 func (*AlterTopicRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AlterTopicRequest) GetTopic() string {
@@ -976,7 +1047,7 @@ type AlterTopicResponse struct {
 
 func (x *AlterTopicResponse) Reset() {
 	*x = AlterTopicResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[11]
+	mi := &file_streambus_v1_topics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1059,7 @@ func (x *AlterTopicResponse) String() string {
 func (*AlterTopicResponse) ProtoMessage() {}
 
 func (x *AlterTopicResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[11]
+	mi := &file_streambus_v1_topics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1072,7 @@ func (x *AlterTopicResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterTopicResponse.ProtoReflect.Descriptor instead.
 func (*AlterTopicResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AlterTopicResponse) GetName() string {
@@ -1055,7 +1126,7 @@ type ConfigChange struct {
 
 func (x *ConfigChange) Reset() {
 	*x = ConfigChange{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[12]
+	mi := &file_streambus_v1_topics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1138,7 @@ func (x *ConfigChange) String() string {
 func (*ConfigChange) ProtoMessage() {}
 
 func (x *ConfigChange) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[12]
+	mi := &file_streambus_v1_topics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1151,7 @@ func (x *ConfigChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigChange.ProtoReflect.Descriptor instead.
 func (*ConfigChange) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConfigChange) GetName() string {
@@ -1130,7 +1201,7 @@ type DeleteTopicsRequest struct {
 
 func (x *DeleteTopicsRequest) Reset() {
 	*x = DeleteTopicsRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[13]
+	mi := &file_streambus_v1_topics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1213,7 @@ func (x *DeleteTopicsRequest) String() string {
 func (*DeleteTopicsRequest) ProtoMessage() {}
 
 func (x *DeleteTopicsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[13]
+	mi := &file_streambus_v1_topics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1226,7 @@ func (x *DeleteTopicsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTopicsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteTopicsRequest) GetTopics() []string {
@@ -1192,7 +1263,7 @@ type DeleteTopicsResponse struct {
 
 func (x *DeleteTopicsResponse) Reset() {
 	*x = DeleteTopicsResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[14]
+	mi := &file_streambus_v1_topics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1204,7 +1275,7 @@ func (x *DeleteTopicsResponse) String() string {
 func (*DeleteTopicsResponse) ProtoMessage() {}
 
 func (x *DeleteTopicsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[14]
+	mi := &file_streambus_v1_topics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1217,7 +1288,7 @@ func (x *DeleteTopicsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopicsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTopicsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteTopicsResponse) GetDeleted() []string {
@@ -1259,7 +1330,7 @@ type DescribePartitionsRequest struct {
 
 func (x *DescribePartitionsRequest) Reset() {
 	*x = DescribePartitionsRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[15]
+	mi := &file_streambus_v1_topics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1342,7 @@ func (x *DescribePartitionsRequest) String() string {
 func (*DescribePartitionsRequest) ProtoMessage() {}
 
 func (x *DescribePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[15]
+	mi := &file_streambus_v1_topics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1355,7 @@ func (x *DescribePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DescribePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DescribePartitionsRequest) GetTopic() string {
@@ -1311,7 +1382,7 @@ type DescribePartitionsResponse struct {
 
 func (x *DescribePartitionsResponse) Reset() {
 	*x = DescribePartitionsResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[16]
+	mi := &file_streambus_v1_topics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1394,7 @@ func (x *DescribePartitionsResponse) String() string {
 func (*DescribePartitionsResponse) ProtoMessage() {}
 
 func (x *DescribePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[16]
+	mi := &file_streambus_v1_topics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1407,7 @@ func (x *DescribePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DescribePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DescribePartitionsResponse) GetPartitions() []*PartitionDescription {
@@ -1386,7 +1457,7 @@ type PartitionDescription struct {
 
 func (x *PartitionDescription) Reset() {
 	*x = PartitionDescription{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[17]
+	mi := &file_streambus_v1_topics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1469,7 @@ func (x *PartitionDescription) String() string {
 func (*PartitionDescription) ProtoMessage() {}
 
 func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[17]
+	mi := &file_streambus_v1_topics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1482,7 @@ func (x *PartitionDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionDescription.ProtoReflect.Descriptor instead.
 func (*PartitionDescription) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PartitionDescription) GetTopic() string {
@@ -1557,7 +1628,7 @@ type ReplicaState struct {
 
 func (x *ReplicaState) Reset() {
 	*x = ReplicaState{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[18]
+	mi := &file_streambus_v1_topics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1640,7 @@ func (x *ReplicaState) String() string {
 func (*ReplicaState) ProtoMessage() {}
 
 func (x *ReplicaState) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[18]
+	mi := &file_streambus_v1_topics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1653,7 @@ func (x *ReplicaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaState.ProtoReflect.Descriptor instead.
 func (*ReplicaState) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplicaState) GetBroker() int32 {
@@ -1677,7 +1748,7 @@ type ElectLeadersRequest struct {
 
 func (x *ElectLeadersRequest) Reset() {
 	*x = ElectLeadersRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[19]
+	mi := &file_streambus_v1_topics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1760,7 @@ func (x *ElectLeadersRequest) String() string {
 func (*ElectLeadersRequest) ProtoMessage() {}
 
 func (x *ElectLeadersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[19]
+	mi := &file_streambus_v1_topics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1773,7 @@ func (x *ElectLeadersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElectLeadersRequest.ProtoReflect.Descriptor instead.
 func (*ElectLeadersRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{19}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ElectLeadersRequest) GetPartitions() []string {
@@ -1743,7 +1814,7 @@ type ElectLeadersResponse struct {
 
 func (x *ElectLeadersResponse) Reset() {
 	*x = ElectLeadersResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[20]
+	mi := &file_streambus_v1_topics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1826,7 @@ func (x *ElectLeadersResponse) String() string {
 func (*ElectLeadersResponse) ProtoMessage() {}
 
 func (x *ElectLeadersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[20]
+	mi := &file_streambus_v1_topics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1839,7 @@ func (x *ElectLeadersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ElectLeadersResponse.ProtoReflect.Descriptor instead.
 func (*ElectLeadersResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{20}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ElectLeadersResponse) GetElections() []*Election {
@@ -1801,7 +1872,7 @@ type Election struct {
 
 func (x *Election) Reset() {
 	*x = Election{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[21]
+	mi := &file_streambus_v1_topics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +1884,7 @@ func (x *Election) String() string {
 func (*Election) ProtoMessage() {}
 
 func (x *Election) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[21]
+	mi := &file_streambus_v1_topics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +1897,7 @@ func (x *Election) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Election.ProtoReflect.Descriptor instead.
 func (*Election) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{21}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Election) GetTopic() string {
@@ -1882,7 +1953,7 @@ type ListProducersRequest struct {
 
 func (x *ListProducersRequest) Reset() {
 	*x = ListProducersRequest{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[22]
+	mi := &file_streambus_v1_topics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +1965,7 @@ func (x *ListProducersRequest) String() string {
 func (*ListProducersRequest) ProtoMessage() {}
 
 func (x *ListProducersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[22]
+	mi := &file_streambus_v1_topics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +1978,7 @@ func (x *ListProducersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProducersRequest.ProtoReflect.Descriptor instead.
 func (*ListProducersRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{22}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListProducersRequest) GetTopic() string {
@@ -1934,7 +2005,7 @@ type ListProducersResponse struct {
 
 func (x *ListProducersResponse) Reset() {
 	*x = ListProducersResponse{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[23]
+	mi := &file_streambus_v1_topics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2017,7 @@ func (x *ListProducersResponse) String() string {
 func (*ListProducersResponse) ProtoMessage() {}
 
 func (x *ListProducersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[23]
+	mi := &file_streambus_v1_topics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2030,7 @@ func (x *ListProducersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProducersResponse.ProtoReflect.Descriptor instead.
 func (*ListProducersResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{23}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListProducersResponse) GetProducers() []*Producer {
@@ -1993,7 +2064,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_streambus_v1_topics_proto_msgTypes[24]
+	mi := &file_streambus_v1_topics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2076,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_topics_proto_msgTypes[24]
+	mi := &file_streambus_v1_topics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2089,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{24}
+	return file_streambus_v1_topics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Producer) GetTopic() string {
@@ -2122,7 +2193,7 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\rmetadata_only\x18\x03 \x01(\bR\fmetadataOnly\"}\n" +
 	"\x16DescribeTopicsResponse\x126\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1e.streambus.v1.TopicDescriptionR\x06topics\x12+\n" +
-	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xbd\x02\n" +
+	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xf4\x02\n" +
 	"\x10TopicDescription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -2131,10 +2202,16 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x05 \x03(\v2\x17.streambus.v1.PartitionR\n" +
 	"partitions\x12E\n" +
-	"\aconfigs\x18\x06 \x03(\v2+.streambus.v1.TopicDescription.ConfigsEntryR\aconfigs\x1a:\n" +
+	"\aconfigs\x18\x06 \x03(\v2+.streambus.v1.TopicDescription.ConfigsEntryR\aconfigs\x125\n" +
+	"\apacking\x18\a \x01(\v2\x1b.streambus.v1.PackingSavingR\apacking\x1a:\n" +
 	"\fConfigsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"q\n" +
+	"\rPackingSaving\x12\x18\n" +
+	"\abrokers\x18\x01 \x03(\x05R\abrokers\x12%\n" +
+	"\x0ereceived_bytes\x18\x02 \x01(\x03R\rreceivedBytes\x12\x1f\n" +
+	"\vsaved_bytes\x18\x03 \x01(\x03R\n" +
+	"savedBytes\"\xde\x02\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\x05R\x06leader\x12!\n" +
@@ -2341,7 +2418,7 @@ func file_streambus_v1_topics_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_topics_proto_rawDescData
 }
 
-var file_streambus_v1_topics_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_streambus_v1_topics_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_streambus_v1_topics_proto_goTypes = []any{
 	(*ListTopicsRequest)(nil),          // 0: streambus.v1.ListTopicsRequest
 	(*ListTopicsResponse)(nil),         // 1: streambus.v1.ListTopicsResponse
@@ -2349,71 +2426,73 @@ var file_streambus_v1_topics_proto_goTypes = []any{
 	(*DescribeTopicsRequest)(nil),      // 3: streambus.v1.DescribeTopicsRequest
 	(*DescribeTopicsResponse)(nil),     // 4: streambus.v1.DescribeTopicsResponse
 	(*TopicDescription)(nil),           // 5: streambus.v1.TopicDescription
-	(*Partition)(nil),                  // 6: streambus.v1.Partition
-	(*WaitingRecords)(nil),             // 7: streambus.v1.WaitingRecords
-	(*CreateTopicRequest)(nil),         // 8: streambus.v1.CreateTopicRequest
-	(*CreateTopicResponse)(nil),        // 9: streambus.v1.CreateTopicResponse
-	(*AlterTopicRequest)(nil),          // 10: streambus.v1.AlterTopicRequest
-	(*AlterTopicResponse)(nil),         // 11: streambus.v1.AlterTopicResponse
-	(*ConfigChange)(nil),               // 12: streambus.v1.ConfigChange
-	(*DeleteTopicsRequest)(nil),        // 13: streambus.v1.DeleteTopicsRequest
-	(*DeleteTopicsResponse)(nil),       // 14: streambus.v1.DeleteTopicsResponse
-	(*DescribePartitionsRequest)(nil),  // 15: streambus.v1.DescribePartitionsRequest
-	(*DescribePartitionsResponse)(nil), // 16: streambus.v1.DescribePartitionsResponse
-	(*PartitionDescription)(nil),       // 17: streambus.v1.PartitionDescription
-	(*ReplicaState)(nil),               // 18: streambus.v1.ReplicaState
-	(*ElectLeadersRequest)(nil),        // 19: streambus.v1.ElectLeadersRequest
-	(*ElectLeadersResponse)(nil),       // 20: streambus.v1.ElectLeadersResponse
-	(*Election)(nil),                   // 21: streambus.v1.Election
-	(*ListProducersRequest)(nil),       // 22: streambus.v1.ListProducersRequest
-	(*ListProducersResponse)(nil),      // 23: streambus.v1.ListProducersResponse
-	(*Producer)(nil),                   // 24: streambus.v1.Producer
-	nil,                                // 25: streambus.v1.TopicDescription.ConfigsEntry
-	nil,                                // 26: streambus.v1.CreateTopicRequest.ConfigsEntry
-	nil,                                // 27: streambus.v1.AlterTopicRequest.ConfigsEntry
-	(*Error)(nil),                      // 28: streambus.v1.Error
-	(*timestamppb.Timestamp)(nil),      // 29: google.protobuf.Timestamp
+	(*PackingSaving)(nil),              // 6: streambus.v1.PackingSaving
+	(*Partition)(nil),                  // 7: streambus.v1.Partition
+	(*WaitingRecords)(nil),             // 8: streambus.v1.WaitingRecords
+	(*CreateTopicRequest)(nil),         // 9: streambus.v1.CreateTopicRequest
+	(*CreateTopicResponse)(nil),        // 10: streambus.v1.CreateTopicResponse
+	(*AlterTopicRequest)(nil),          // 11: streambus.v1.AlterTopicRequest
+	(*AlterTopicResponse)(nil),         // 12: streambus.v1.AlterTopicResponse
+	(*ConfigChange)(nil),               // 13: streambus.v1.ConfigChange
+	(*DeleteTopicsRequest)(nil),        // 14: streambus.v1.DeleteTopicsRequest
+	(*DeleteTopicsResponse)(nil),       // 15: streambus.v1.DeleteTopicsResponse
+	(*DescribePartitionsRequest)(nil),  // 16: streambus.v1.DescribePartitionsRequest
+	(*DescribePartitionsResponse)(nil), // 17: streambus.v1.DescribePartitionsResponse
+	(*PartitionDescription)(nil),       // 18: streambus.v1.PartitionDescription
+	(*ReplicaState)(nil),               // 19: streambus.v1.ReplicaState
+	(*ElectLeadersRequest)(nil),        // 20: streambus.v1.ElectLeadersRequest
+	(*ElectLeadersResponse)(nil),       // 21: streambus.v1.ElectLeadersResponse
+	(*Election)(nil),                   // 22: streambus.v1.Election
+	(*ListProducersRequest)(nil),       // 23: streambus.v1.ListProducersRequest
+	(*ListProducersResponse)(nil),      // 24: streambus.v1.ListProducersResponse
+	(*Producer)(nil),                   // 25: streambus.v1.Producer
+	nil,                                // 26: streambus.v1.TopicDescription.ConfigsEntry
+	nil,                                // 27: streambus.v1.CreateTopicRequest.ConfigsEntry
+	nil,                                // 28: streambus.v1.AlterTopicRequest.ConfigsEntry
+	(*Error)(nil),                      // 29: streambus.v1.Error
+	(*timestamppb.Timestamp)(nil),      // 30: google.protobuf.Timestamp
 }
 var file_streambus_v1_topics_proto_depIdxs = []int32{
 	2,  // 0: streambus.v1.ListTopicsResponse.topics:type_name -> streambus.v1.Topic
 	5,  // 1: streambus.v1.DescribeTopicsResponse.topics:type_name -> streambus.v1.TopicDescription
-	28, // 2: streambus.v1.DescribeTopicsResponse.errors:type_name -> streambus.v1.Error
-	6,  // 3: streambus.v1.TopicDescription.partitions:type_name -> streambus.v1.Partition
-	25, // 4: streambus.v1.TopicDescription.configs:type_name -> streambus.v1.TopicDescription.ConfigsEntry
-	7,  // 5: streambus.v1.Partition.waiting:type_name -> streambus.v1.WaitingRecords
-	26, // 6: streambus.v1.CreateTopicRequest.configs:type_name -> streambus.v1.CreateTopicRequest.ConfigsEntry
-	27, // 7: streambus.v1.AlterTopicRequest.configs:type_name -> streambus.v1.AlterTopicRequest.ConfigsEntry
-	12, // 8: streambus.v1.AlterTopicResponse.configs:type_name -> streambus.v1.ConfigChange
-	28, // 9: streambus.v1.DeleteTopicsResponse.errors:type_name -> streambus.v1.Error
-	17, // 10: streambus.v1.DescribePartitionsResponse.partitions:type_name -> streambus.v1.PartitionDescription
-	28, // 11: streambus.v1.DescribePartitionsResponse.errors:type_name -> streambus.v1.Error
-	18, // 12: streambus.v1.PartitionDescription.replica_states:type_name -> streambus.v1.ReplicaState
-	21, // 13: streambus.v1.ElectLeadersResponse.elections:type_name -> streambus.v1.Election
-	28, // 14: streambus.v1.ElectLeadersResponse.errors:type_name -> streambus.v1.Error
-	24, // 15: streambus.v1.ListProducersResponse.producers:type_name -> streambus.v1.Producer
-	28, // 16: streambus.v1.ListProducersResponse.errors:type_name -> streambus.v1.Error
-	29, // 17: streambus.v1.Producer.last_timestamp:type_name -> google.protobuf.Timestamp
-	0,  // 18: streambus.v1.TopicService.ListTopics:input_type -> streambus.v1.ListTopicsRequest
-	3,  // 19: streambus.v1.TopicService.DescribeTopics:input_type -> streambus.v1.DescribeTopicsRequest
-	8,  // 20: streambus.v1.TopicService.CreateTopic:input_type -> streambus.v1.CreateTopicRequest
-	10, // 21: streambus.v1.TopicService.AlterTopic:input_type -> streambus.v1.AlterTopicRequest
-	13, // 22: streambus.v1.TopicService.DeleteTopics:input_type -> streambus.v1.DeleteTopicsRequest
-	15, // 23: streambus.v1.TopicService.DescribePartitions:input_type -> streambus.v1.DescribePartitionsRequest
-	19, // 24: streambus.v1.TopicService.ElectLeaders:input_type -> streambus.v1.ElectLeadersRequest
-	22, // 25: streambus.v1.TopicService.ListProducers:input_type -> streambus.v1.ListProducersRequest
-	1,  // 26: streambus.v1.TopicService.ListTopics:output_type -> streambus.v1.ListTopicsResponse
-	4,  // 27: streambus.v1.TopicService.DescribeTopics:output_type -> streambus.v1.DescribeTopicsResponse
-	9,  // 28: streambus.v1.TopicService.CreateTopic:output_type -> streambus.v1.CreateTopicResponse
-	11, // 29: streambus.v1.TopicService.AlterTopic:output_type -> streambus.v1.AlterTopicResponse
-	14, // 30: streambus.v1.TopicService.DeleteTopics:output_type -> streambus.v1.DeleteTopicsResponse
-	16, // 31: streambus.v1.TopicService.DescribePartitions:output_type -> streambus.v1.DescribePartitionsResponse
-	20, // 32: streambus.v1.TopicService.ElectLeaders:output_type -> streambus.v1.ElectLeadersResponse
-	23, // 33: streambus.v1.TopicService.ListProducers:output_type -> streambus.v1.ListProducersResponse
-	26, // [26:34] is the sub-list for method output_type
-	18, // [18:26] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	29, // 2: streambus.v1.DescribeTopicsResponse.errors:type_name -> streambus.v1.Error
+	7,  // 3: streambus.v1.TopicDescription.partitions:type_name -> streambus.v1.Partition
+	26, // 4: streambus.v1.TopicDescription.configs:type_name -> streambus.v1.TopicDescription.ConfigsEntry
+	6,  // 5: streambus.v1.TopicDescription.packing:type_name -> streambus.v1.PackingSaving
+	8,  // 6: streambus.v1.Partition.waiting:type_name -> streambus.v1.WaitingRecords
+	27, // 7: streambus.v1.CreateTopicRequest.configs:type_name -> streambus.v1.CreateTopicRequest.ConfigsEntry
+	28, // 8: streambus.v1.AlterTopicRequest.configs:type_name -> streambus.v1.AlterTopicRequest.ConfigsEntry
+	13, // 9: streambus.v1.AlterTopicResponse.configs:type_name -> streambus.v1.ConfigChange
+	29, // 10: streambus.v1.DeleteTopicsResponse.errors:type_name -> streambus.v1.Error
+	18, // 11: streambus.v1.DescribePartitionsResponse.partitions:type_name -> streambus.v1.PartitionDescription
+	29, // 12: streambus.v1.DescribePartitionsResponse.errors:type_name -> streambus.v1.Error
+	19, // 13: streambus.v1.PartitionDescription.replica_states:type_name -> streambus.v1.ReplicaState
+	22, // 14: streambus.v1.ElectLeadersResponse.elections:type_name -> streambus.v1.Election
+	29, // 15: streambus.v1.ElectLeadersResponse.errors:type_name -> streambus.v1.Error
+	25, // 16: streambus.v1.ListProducersResponse.producers:type_name -> streambus.v1.Producer
+	29, // 17: streambus.v1.ListProducersResponse.errors:type_name -> streambus.v1.Error
+	30, // 18: streambus.v1.Producer.last_timestamp:type_name -> google.protobuf.Timestamp
+	0,  // 19: streambus.v1.TopicService.ListTopics:input_type -> streambus.v1.ListTopicsRequest
+	3,  // 20: streambus.v1.TopicService.DescribeTopics:input_type -> streambus.v1.DescribeTopicsRequest
+	9,  // 21: streambus.v1.TopicService.CreateTopic:input_type -> streambus.v1.CreateTopicRequest
+	11, // 22: streambus.v1.TopicService.AlterTopic:input_type -> streambus.v1.AlterTopicRequest
+	14, // 23: streambus.v1.TopicService.DeleteTopics:input_type -> streambus.v1.DeleteTopicsRequest
+	16, // 24: streambus.v1.TopicService.DescribePartitions:input_type -> streambus.v1.DescribePartitionsRequest
+	20, // 25: streambus.v1.TopicService.ElectLeaders:input_type -> streambus.v1.ElectLeadersRequest
+	23, // 26: streambus.v1.TopicService.ListProducers:input_type -> streambus.v1.ListProducersRequest
+	1,  // 27: streambus.v1.TopicService.ListTopics:output_type -> streambus.v1.ListTopicsResponse
+	4,  // 28: streambus.v1.TopicService.DescribeTopics:output_type -> streambus.v1.DescribeTopicsResponse
+	10, // 29: streambus.v1.TopicService.CreateTopic:output_type -> streambus.v1.CreateTopicResponse
+	12, // 30: streambus.v1.TopicService.AlterTopic:output_type -> streambus.v1.AlterTopicResponse
+	15, // 31: streambus.v1.TopicService.DeleteTopics:output_type -> streambus.v1.DeleteTopicsResponse
+	17, // 32: streambus.v1.TopicService.DescribePartitions:output_type -> streambus.v1.DescribePartitionsResponse
+	21, // 33: streambus.v1.TopicService.ElectLeaders:output_type -> streambus.v1.ElectLeadersResponse
+	24, // 34: streambus.v1.TopicService.ListProducers:output_type -> streambus.v1.ListProducersResponse
+	27, // [27:35] is the sub-list for method output_type
+	19, // [19:27] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_topics_proto_init() }
@@ -2423,21 +2502,21 @@ func file_streambus_v1_topics_proto_init() {
 	}
 	file_streambus_v1_error_proto_init()
 	file_streambus_v1_topics_proto_msgTypes[2].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[6].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[7].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[9].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[11].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[10].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[12].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[17].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[13].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[18].OneofWrappers = []any{}
-	file_streambus_v1_topics_proto_msgTypes[24].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[19].OneofWrappers = []any{}
+	file_streambus_v1_topics_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_topics_proto_rawDesc), len(file_streambus_v1_topics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
