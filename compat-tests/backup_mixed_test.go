@@ -100,10 +100,11 @@ func writeMixedTopics(t *testing.T, c *cluster, bytes int) []*mixedTopic {
 		{name: "ordinary", partitions: partitions}, {name: "compacted", partitions: partitions, keys: max(bytes/8/mixedRecordBytes, 1)},
 		{name: "tiered", partitions: partitions}, {name: "switched", partitions: partitions},
 	}
-	for _, diskless := range []string{"false", "true", "false", "true"} {
+	for round, diskless := range []string{"false", "true", "false", "true"} {
 		setDiskless("switched", diskless)
 		for _, topic := range topics {
-			topic.write(t, client, bytes/16)
+			topic.write(t, client, bytes/16, round == 0)
+			expectPacked(t, topic.name, c.nodes...)
 		}
 	}
 	eventuallyWithin(t, 5*time.Minute, "tiered records have left the disk", func() bool { return offsetAt(t, c, "tiered", 0, -4) > 0 })
@@ -114,12 +115,13 @@ func writeMixedTopics(t *testing.T, c *cluster, bytes int) []*mixedTopic {
 	c.createTopic(quiet.name, slices.Repeat([]int32{1}, quiet.partitions)...)
 	setDiskless(quiet.name, "true")
 	before := uploadedBytes(t, c.nodes[:1])
-	quiet.write(t, client, quietBytes)
+	quiet.write(t, client, quietBytes, false)
 	eventuallyWithin(t, 5*time.Minute, "batches are uploaded again, in merged objects", func() bool { return uploadedBytes(t, c.nodes[:1])-before > quietBytes*5/4 })
 	return append(topics, quiet)
 }
 
-func (m *mixedTopic) write(t *testing.T, client *kgo.Client, bytes int) {
+// write sends so many random bytes. If they are packable, as many zeros follow each value.
+func (m *mixedTopic) write(t *testing.T, client *kgo.Client, bytes int, packable bool) {
 	if m.acked == nil {
 		m.acked = map[string]recordDigest{}
 	}
@@ -131,9 +133,13 @@ func (m *mixedTopic) write(t *testing.T, client *kgo.Client, bytes int) {
 			key = rand.N(m.keys)
 		}
 		m.sent++
+		value := noise[rand.N(len(noise)-mixedRecordBytes):][:mixedRecordBytes]
+		if packable {
+			value = slices.Concat(value, make([]byte, len(value)))
+		}
 		client.Produce(t.Context(), &kgo.Record{
 			Topic: m.name, Partition: int32(key % m.partitions), Key: binary.AppendUvarint(nil, uint64(key)),
-			Value: noise[rand.N(len(noise)-mixedRecordBytes):][:mixedRecordBytes],
+			Value: value,
 		}, func(r *kgo.Record, err error) {
 			if err != nil {
 				t.Error(err)
@@ -170,6 +176,9 @@ func (m *mixedTopic) compare(t *testing.T, c *cluster) {
 			t.Fatalf("%s at offsets %v of %v: %v", m.name, next, ends, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
+			if arrivedPacked(r) {
+				t.Fatalf("offset %d of %s-%d is not unpacked", r.Offset, m.name, r.Partition)
+			}
 			got[string(r.Key)] = digestRecord(r)
 			next[r.Partition] = r.Offset + 1
 		})

@@ -90,12 +90,10 @@ func awaitRestorePoint(t *testing.T, c *cluster, store string) {
 func fillTopics(t *testing.T, c *cluster, topics []string, partitions int, bytes int64) {
 	t.Helper()
 	client := openClient(t, c, append(backSoon, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedBytes(64<<20))...)
-	value := make([]byte, 10<<10)
-	for i := range value {
-		value[i] = byte(rand.Uint32())
-	}
-	n := int(bytes / int64(len(value)))
-	for i := range n {
+	const size = 10 << 10
+	noise := randomBytes(4 << 20)
+	for i := range int(bytes / size) {
+		value := noise[rand.N(len(noise)-size):][:size] // packing would remove a repeated one
 		r := &kgo.Record{Topic: topics[i%len(topics)], Partition: int32(i / len(topics) % partitions), Value: value}
 		client.Produce(t.Context(), r, func(_ *kgo.Record, err error) {
 			if err != nil {

@@ -35,6 +35,7 @@ func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
 		records = 200_000
 	}
 	want := compacted(t, b, records)
+	expectPacked(t, compactedTopic, b)
 	t.Logf("%d records of %d keys, %d tombstones left", want.records, len(want.last), want.tombstones)
 	if peer := os.Getenv("COMPACTION_PEER"); peer != "" {
 		got := compacted(t, elsewhere(peer), records)
@@ -57,14 +58,14 @@ func compacted(t *testing.T, sys system, records int) whatIsLeft {
 	const keys = 3000
 	createTopic(t, sys, compactedTopic, 1, "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "0.01", "segment.ms", "1000",
 		"delete.retention.ms", "1000")
-	client := openClient(t, sys, kgo.DefaultProduceTopic(compactedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client := openClient(t, sys, kgo.DefaultProduceTopic(compactedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()), mixedBatches(), kgo.ProducerBatchMaxBytes(50_000))
 	rng := rand.New(rand.NewPCG(1, 2))
 	want := map[string]string{}
 	write := func(n int) {
 		for i := range n {
 			r := &kgo.Record{Key: fmt.Appendf(nil, "key %d", rng.IntN(keys))}
 			if rng.IntN(10) > 0 {
-				r.Value = fmt.Appendf(nil, "value %d of %d", i, rng.IntN(1e9))
+				r.Value = fmt.Appendf(nil, "the value %d, which may be replaced, is %d", i, rng.IntN(1e9))
 				want[string(r.Key)] = string(r.Value)
 			} else {
 				delete(want, string(r.Key))
@@ -120,6 +121,9 @@ func readAllBack(t *testing.T, sys system) whatIsLeft {
 		fetches.EachRecord(func(r *kgo.Record) {
 			if r.Offset < next {
 				t.Errorf("offset %d behind %d", r.Offset, next-1)
+			}
+			if arrivedPacked(r) {
+				t.Fatalf("offset %d is not unpacked", r.Offset)
 			}
 			next = r.Offset + 1
 			out.records++

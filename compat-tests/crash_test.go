@@ -33,7 +33,7 @@ func TestThreeKillsUnderLoad(t *testing.T) {
 func crashUnderLoad(t *testing.T, kills int) {
 	c := realInput(t)
 	b := startBroker(t)
-	idempotent := newCrashLoad(t, b, c, "idempotent", 12, kgo.StopProducerOnDataLossDetected())
+	idempotent := newCrashLoad(t, b, c, "idempotent", 12, kgo.StopProducerOnDataLossDetected(), mixedBatches())
 	plain := newCrashLoad(t, b, c, "acks-one", 3, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -48,9 +48,11 @@ func crashUnderLoad(t *testing.T, kills int) {
 	}
 
 	var slowest time.Duration
+	packed := false
 	for range kills {
 		idempotent.waitProgress(300)
 		plain.waitProgress(100)
+		packed = packed || againstKafka || hasPacked(idempotent.topic, b)
 		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond) // anywhere in a write
 		b.kill9()
 		began := time.Now()
@@ -62,6 +64,9 @@ func crashUnderLoad(t *testing.T, kills int) {
 	running.Wait()
 	t.Logf("%d kills; %d and %d records acknowledged", kills, len(idempotent.acked), len(plain.acked))
 	reportLatency(t, "slowest start after kill -9", slowest, 10*time.Second)
+	if !packed {
+		t.Error("no batch was packed before a kill")
+	}
 	idempotent.check(true)
 	plain.check(false)
 	if kcat != nil {
@@ -171,7 +176,7 @@ func (l *crashLoad) check(once bool) {
 	found := 0
 	for r := range records(l.t, l.sys, l.topic, endOffsets(l.t, l.sys, l.topic, l.partitions)) {
 		n, err := number(r.Value)
-		if err != nil || string(r.Value) != string(numbered(l.c, n)) {
+		if err != nil || string(r.Value) != string(numbered(l.c, n)) || arrivedPacked(r) {
 			fault("%d-%d: not what was sent: %.80q", r.Partition, r.Offset, r.Value)
 			continue
 		}

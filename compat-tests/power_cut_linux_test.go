@@ -136,6 +136,7 @@ func (s *powerCutSite) runRound(round int) (lost []string) {
 		}
 		load.run(t, b, powerCutFileBytes, func() error { return nil })
 	}
+	expectPacked(t, load.topic, b)
 	load.run(t, b, 1+rand.IntN(6*powerCutFileBytes), s.disk.cutPower) // may outlast the spares, so that new files are cut too
 	b.process.Kill()                                                  // it may have exited on the I/O errors
 
@@ -167,7 +168,7 @@ type powerCutLoad struct {
 
 	mu    sync.Mutex
 	acked [powerCutPartitions][]powerCutBatch
-	bytes int
+	bytes int // without those that packing removes
 }
 
 type powerCutBatch struct {
@@ -184,7 +185,8 @@ func (l *powerCutLoad) run(t *testing.T, b *broker, more int, atEnd func() error
 		wires = append(wires, openWire(t, b.addr))
 	}
 	produce := func(w *wire) (proceed bool) {
-		partition, data := rand.Int32N(powerCutPartitions), mixedSizeBatch()
+		partition := rand.Int32N(powerCutPartitions)
+		data, size := mixedSizeBatch(partition > 0)
 		offset, code, err := w.produce(l.topic, partition, data)
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -196,7 +198,7 @@ func (l *powerCutLoad) run(t *testing.T, b *broker, more int, atEnd func() error
 			return false
 		}
 		l.acked[partition] = append(l.acked[partition], powerCutBatch{offset, data})
-		if l.bytes += len(data); l.bytes < limit {
+		if l.bytes += size; l.bytes < limit {
 			return true
 		}
 		if err := atEnd(); err != nil {
@@ -220,17 +222,24 @@ func (l *powerCutLoad) run(t *testing.T, b *broker, more int, atEnd func() error
 	}
 }
 
-// mixedSizeBatch returns a batch of random values, from 70 bytes to 256 KB in all, with small sizes the most frequent.
-func mixedSizeBatch() []byte {
+// mixedSizeBatch returns a batch of random values, from 70 bytes to 256 KB in all, with small sizes the most frequent. If it is packable,
+// as many zeros follow each value, so that the leader packs it unless it is small. size excludes them.
+func mixedSizeBatch(packable bool) (batch []byte, size int) {
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], rand.Uint64())
 	random, maxBytes := rand.NewChaCha8(seed), 8<<rand.IntN(13)
 	values := make([][]byte, 1+rand.IntN(8))
+	zeros := 0
 	for i := range values {
 		values[i] = make([]byte, 1+rand.IntN(maxBytes))
 		_, _ = random.Read(values[i])
+		if packable {
+			zeros += len(values[i])
+			values[i] = append(values[i], make([]byte, len(values[i]))...)
+		}
 	}
-	return recordBatch(values...)
+	batch = recordBatch(values...)
+	return batch, len(batch) - zeros
 }
 
 func (l *powerCutLoad) lost(t *testing.T, b *broker) (lost []string) {

@@ -34,9 +34,10 @@ func newLetters() letters {
 	return l
 }
 
-// value differs for each of the first million records.
+// value differs for each of the first million records. Those of one batch do not overlap, so packing cannot shrink them.
 func (l letters) value(partition int, offset int64) []byte {
-	return l[(offset*largePartitions+int64(partition))%(1<<20):][:largeRecordBytes]
+	const stride = 40_503 // odd
+	return l[(offset*largePartitions+int64(partition))*stride%(1<<20):][:largeRecordBytes]
 }
 
 // TestLargeTopicIsOffloaded writes 20 GB (TIERS_GB) with a local retention of 64 MiB per partition. The remote read cache has 512 MiB

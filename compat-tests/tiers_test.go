@@ -26,11 +26,12 @@ func TestConsumersReadTieredRecords(t *testing.T) {
 	}, scenarioFlags...)...)
 	const topic, partitions, size = "old", 2, 1000
 	createTopic(t, sys, topic, partitions, "remote.storage.enable", "true", "segment.bytes", "1048576", "local.retention.bytes", "1", "retention.bytes", "-1")
-	records := 20_000
+	count := 20_000
 	if full {
-		records = 1_000_000
+		count = 1_000_000
 	}
-	want := writeLines(t, sys, topic, partitions, records, size)
+	want := writeLines(t, sys, topic, partitions, count, size)
+	expectPacked(t, topic, sys.nodes...)
 	eventually(t, "the disks have but the end of the topic", func() bool {
 		for p := range int32(partitions) {
 			if offsetAt(t, sys, topic, p, -4) < int64(len(want[p])*3/4) {
@@ -47,6 +48,11 @@ func TestConsumersReadTieredRecords(t *testing.T) {
 	ends := make([]int64, partitions)
 	for p := range ends {
 		ends[p] = int64(len(want[p]))
+	}
+	for r := range records(t, sys, topic, ends) {
+		if arrivedPacked(r) {
+			t.Fatalf("offset %d of partition %d is not unpacked", r.Offset, r.Partition)
+		}
 	}
 	for _, c := range matrixClients(t) {
 		t.Run(c.Name, func(t *testing.T) {
@@ -124,6 +130,9 @@ func writeLines(t *testing.T, sys system, topic string, partitions, records, siz
 				t.Errorf("record %d: %v", i, err)
 			}
 		})
+		if i%2000 <= partitions { // a batch of one record is too small to be packed
+			noError(t, client.Flush(t.Context()))
+		}
 	}
 	if err := client.Flush(t.Context()); err != nil {
 		t.Fatal(err)

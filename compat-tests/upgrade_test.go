@@ -169,12 +169,22 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 	group := newRollingLoad(t, c, clientNamed(t, "franz-go"))
 	running.Go(func() { group.run(ctx) })
 
+	// Each mix of releases gets a batch that could be packed, which must happen only at the new level.
+	createTopic(t, c, "packable", 1)
+	packable := openClient(t, c, append(backSoon, kgo.DefaultProduceTopic("packable"), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	value := strings.Repeat("packable ", 1000)
+	raised := false
+
 	replace := func(b *broker, with, name string) {
 		b.stop()
 		b.program = with
 		b.start()
 		c.whole()
 		group.waitProgress(fmt.Sprintf("with node %d of the release %s", b.id, name), 2)
+		noError(t, packable.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
+		if packed := hasPacked("packable", c.nodes...); packed != raised {
+			t.Errorf("with node %d of the release %s, packed is %v", b.id, name, packed)
+		}
 	}
 	for _, b := range c.nodes {
 		if r.level < newestLevel {
@@ -196,6 +206,7 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), fmt.Sprint(`"name":"streambus.version","level":`, newestLevel)) {
 		t.Errorf("%v: %s", err, out)
 	}
+	raised = true
 	replace(c.nodes[0], program, "after, at the new level")
 	if r.level < newestLevel {
 		c.nodes[1].stop()
@@ -208,6 +219,11 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 	group.waitEnd()
 	group.check()
 	checkTopic(t, c, "history", make([]int64, partitions), []*load{producer})
+	for r := range records(t, c, "packable", endOffsets(t, c, "packable", 1)) {
+		if string(r.Value) != value || arrivedPacked(r) {
+			t.Errorf("offset %d of packable is not as it was sent", r.Offset)
+		}
+	}
 	c.verify()
 }
 

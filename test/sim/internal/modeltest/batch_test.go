@@ -98,6 +98,9 @@ func (b *fetchedBatch) decode(raw []byte) error {
 	if sum := crc32.Checksum(raw[checksumEnd:], castagnoli); sum != uint32(b.CRC) {
 		return fmt.Errorf("checksum is %x, want %x", uint32(b.CRC), sum)
 	}
+	if b.Attributes < 0 || b.Attributes&codecMask&^codecSnappy != 0 {
+		return fmt.Errorf("no producer has sent the attributes %#x", uint16(b.Attributes))
+	}
 	rest := b.Records
 	if b.Attributes&codecMask == codecSnappy && b.NumRecords > 0 {
 		if rest, err = xerial.Decode(rest); err != nil {

@@ -129,12 +129,18 @@ func (p *partition) newBatch(id int, keys string, txn *transaction) *batch {
 		rec := &record{batch: b, delta: int64(i), id: fmt.Sprintf("%d.%d", id, i), key: string(unicode.ToLower(key))}
 		if !unicode.IsUpper(key) {
 			rec.value = []byte("value " + rec.id)
+			if id%3 == 0 {
+				rec.value = append(rec.value, packablePadding...)
+			}
 		}
 		b.records = append(b.records, rec)
 	}
 	p.records = append(p.records, b.records...)
 	return b
 }
+
+// packablePadding makes the leader pack a batch, unless it is compressed.
+var packablePadding = strings.Repeat(".", 2500)
 
 func (b *batch) exposeTo(c topicConfig) {
 	b.compactable = b.compactable || c.compacts() && !c.DelayCompaction

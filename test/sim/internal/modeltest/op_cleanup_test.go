@@ -2,6 +2,7 @@ package modeltest
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -130,7 +131,12 @@ type fillWAL struct{}
 
 func (*fillWAL) generate(*generator) {}
 
-var filler = make([]byte, walFileBytes*6/10)
+// filler is random, so that packing does not shrink it.
+var filler = func() []byte {
+	b := make([]byte, walFileBytes*6/10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // it never fails
+	return b
+}()
 
 const fillerTopic = 99
 

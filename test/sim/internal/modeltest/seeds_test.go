@@ -65,6 +65,26 @@ func TestFixedSeeds(t *testing.T) {
 	}
 }
 
+func TestPaddedBatchesArePacked(t *testing.T) {
+	t.Parallel()
+	r := newRun(t, nil)
+	p := r.partition(target{})
+	for range 3 {
+		r.writePlain(p, "a", nil)
+	}
+	r.read(p, readUncommitted, readOptions{})
+	dirs, err := r.describeLogDirs(broker(nodeIDs[0]))
+	r.must("log directories are described", err)
+	for _, dir := range dirs {
+		for _, topic := range dir.Topics {
+			if size := topic.Partitions[0].Size; topic.Topic == p.name && size > 0 && size < int64(len(packablePadding)) {
+				return
+			}
+		}
+	}
+	t.Errorf("the padding is stored: %+v", dirs)
+}
+
 // shortPlan is the only plan in testdata that runs with -short, because each starts a cluster.
 const shortPlan = "diskless.plan"
 
