@@ -53,9 +53,9 @@ ACTIONLINT  ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 .PHONY: site
-site: $(if $(STREAMBUS_BIN),,build) bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 26; SITE_BASE=/path)
+site: bin/site-tools/node_modules/.package-lock.json ## Build the manual as a searchable site in bin/site, and check its links (needs Node.js 26; SITE_BASE=/path)
 	@rm -rf bin/site-tools/.vitepress && cp -R docs/site bin/site-tools/.vitepress
-	@SITE_BASE='$(SITE_BASE)' STREAMBUS_BIN='$(or $(STREAMBUS_BIN),$(BIN))' node bin/site-tools/.vitepress/build.js
+	@SITE_BASE='$(SITE_BASE)' node bin/site-tools/.vitepress/build.js
 
 bin/site-tools/node_modules/.package-lock.json: docs/site/package.json docs/site/package-lock.json docs/site/.npmrc
 	@command -v npm >/dev/null || { echo 'make site needs Node.js 26 or later, with npm' >&2; exit 1; }

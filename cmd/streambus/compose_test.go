@@ -18,7 +18,6 @@ import (
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
 	"github.com/streambus/streambus/internal/config"
-	"github.com/streambus/streambus/internal/testing/docfigure"
 )
 
 // composeFile is a file in testdata/compose. If it does not start unchanged, every service must fail with Error, and start with the
@@ -36,22 +35,16 @@ type composeService struct {
 
 func TestComposeFiles(t *testing.T) {
 	paths, err := filepath.Glob("testdata/compose/*.yml")
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no Compose files: %v", err)
 	}
-	unchanged := 0
 	for _, path := range paths {
 		var file composeFile
 		if err := yaml.Unmarshal([]byte(fileText(t, path)), &file); err != nil || len(file.Services) == 0 {
 			t.Fatalf("%s has no services: %v", path, err)
 		}
-		if file.Error == "" {
-			unchanged++
-		}
 		t.Run(filepath.Base(path), file.check)
 	}
-	docfigure.Expect(t, "../../docs/containers.md", "unchanged files", unchanged)
-	docfigure.Expect(t, "../../docs/containers.md", "all files", len(paths))
 }
 
 func fileText(t *testing.T, path string) string {

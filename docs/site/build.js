@@ -3,14 +3,11 @@
 import fs from 'node:fs'
 import { build } from 'vitepress'
 import { check } from './check.js'
-import { commandPages } from './commands.js'
 import config from './config.js'
 import { stage } from './manual.js'
 
 fs.rmSync(config.srcDir, { recursive: true, force: true })
 stage(config.srcDir)
-fs.mkdirSync(`${config.srcDir}/commands`)
-for (const [page, content] of commandPages()) fs.writeFileSync(`${config.srcDir}/${page}`, content)
 fs.cpSync('admin/ui/favicon.svg', `${config.srcDir}/public/favicon.svg`)
 await build('bin/site-tools')
 

@@ -51,7 +51,7 @@ export default {
     logo: '/favicon.svg',
     nav: [
       { text: 'Contents', link: '/contents' },
-      { text: 'Commands', link: '/commands/' },
+      { text: 'Commands', link: '/cli' },
       { text: 'Configuration', link: '/configuration' },
       { text: fs.readFileSync('cmd/streambus/VERSION', 'utf8').trim(), link: '/upgrading' },
     ],

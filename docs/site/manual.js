@@ -71,6 +71,5 @@ export function sidebar() {
       group.items.push({ text, link: `/${pageOf(resolve(indexFile, link))}${anchor}` })
     }
   }
-  sections.find(({ text }) => text === 'Reference').items.unshift({ text: 'Commands', link: '/commands/' })
   return sections
 }
