@@ -117,7 +117,7 @@ func (Expand) action()       {}
 // Reason is the reason of a condition and of its event.
 type Reason string
 
-// Reasons. docs/kubernetes-operations.md explains each.
+// Reasons. docs/kubernetes-operations.md lists the warnings.
 const (
 	Done                  Reason = "Done"
 	Maintenance           Reason = "Maintenance"
