@@ -161,6 +161,9 @@ var diary = regexp.MustCompile(`\b20[0-9]{2}-[0-9]{2}-[0-9]{2}\b|\b(?i:today|yes
 
 func TestNoPageKeepsADiary(t *testing.T) {
 	for _, page := range pages(t) {
+		if page == "cli.md" { // generated, and its flags describe time ranges
+			continue
+		}
 		for i, line := range strings.Split(read(t, page), "\n") {
 			if m := diary.FindString(line); m != "" {
 				t.Errorf("%s:%d: %q: describe the current behaviour, without history", page, i+1, m)
