@@ -171,6 +171,7 @@ func TestQuotaCountsUnpackedBytes(t *testing.T) {
 				if got := c.fetch(req).RecordBatches; len(got) < 100_000 {
 					t.Fatalf("the first response has %d bytes", len(got))
 				}
+				req.Topics[0].Partitions[0].PartitionMaxBytes = 25_000
 				if resp := roundTrip[*kmsg.FetchResponse](c, req); resp.ThrottleMillis == 0 || len(resp.Topics) > 0 {
 					t.Errorf("the second response is throttled for %d ms, and has %d topics", resp.ThrottleMillis, len(resp.Topics))
 				}
