@@ -35,6 +35,7 @@ var powerEvidence = map[string]string{
 	"recycled WAL files":          "streambus_log_recycled_files_total",
 	"sorts":                       "streambus_log_sorts_total",
 	"bytes removed by compaction": "streambus_log_cleaned_away_bytes_total",
+	"bytes saved by packing":      "streambus_topic_packing_saved_bytes_total",
 	"bytes tiered":                "streambus_tier_uploaded_bytes_total",
 	"diskless uploads":            `streambus_diskless_requests_total{operation="put"}`,
 	"share state records":         "streambus_share_coordinator_records_total",

@@ -39,6 +39,7 @@ type powerTopic struct {
 	maxBytes  int  // of a value; the average is half of that
 	keep      int  // an audit deletes the records that this many earlier audits have read; 0: none
 	compacted bool // has keys
+	packable  bool // half of each value is zeros, so the larger batches are packed
 	tiered    bool
 	shared    bool // the share group consumes it
 
@@ -60,7 +61,7 @@ func powerTopics() []*powerTopic {
 		{name: "compacted", rate: 120, maxBytes: 400, compacted: true, configs: []string{
 			"cleanup.policy", "compact", "segment.ms", "3000", "min.cleanable.dirty.ratio", "0.01",
 		}},
-		{name: "tiered", rate: 60, maxBytes: 4000, keep: 5, tiered: true, configs: append([]string{"remote.storage.enable", "true"}, remote...)},
+		{name: "tiered", rate: 60, maxBytes: 4000, keep: 5, tiered: true, packable: true, configs: append([]string{"remote.storage.enable", "true"}, remote...)},
 		{name: "diskless", rate: 60, maxBytes: 2000, keep: 5, tiered: true, shared: true, configs: append([]string{"diskless.enable", "true"}, remote...)},
 	}
 }
@@ -86,6 +87,9 @@ func (t *powerTopic) record(partition int32, offset int64) (key, value []byte) {
 	}
 	random := rand.New(rand.NewPCG(uint64(partition), uint64(offset)))
 	noise := powerNoise()[random.IntN(len(powerNoise())-t.maxBytes):][:random.IntN(t.maxBytes)]
+	if t.packable {
+		noise = slices.Concat(noise, make([]byte, len(noise)))
+	}
 	return key, slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(offset)), []byte{byte(partition)}, []byte(t.name), noise)
 }
 
@@ -104,7 +108,7 @@ func (t *powerTopic) superseded(partition int32, offset int64) bool {
 // checkContents compares a record with the one that was sent for its position.
 func (t *powerTopic) checkContents(reader string, r *kgo.Record, found *findings) {
 	key, value := t.record(r.Partition, r.Offset)
-	if !bytes.Equal(r.Key, key) || !bytes.Equal(r.Value, value) {
+	if !bytes.Equal(r.Key, key) || !bytes.Equal(r.Value, value) || arrivedPacked(r) {
 		found.add("wrong record: %s read key %q, value %.9x at %s-%d offset %d, want %q, %.9x", reader, r.Key, r.Value, t.name, r.Partition, r.Offset, key, value)
 	}
 }

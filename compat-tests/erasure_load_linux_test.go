@@ -29,10 +29,19 @@ const (
 // erasureMarker identifies a record. A value is noise with its marker at regular intervals, and ends with a checksum.
 type erasureMarker struct{ Generation, Partition, Sequence uint32 }
 
-func (m erasureMarker) value(size int, random *rand.Rand) []byte {
-	marker, _ := binary.Append([]byte(erasureMagic), binary.BigEndian, m)
+// masked is its own inverse. It removes the runs of zeros, so that LZ4 leaves the first marker of a batch as it is.
+func (m erasureMarker) masked() erasureMarker {
+	return erasureMarker{m.Generation ^ 0x11223344, m.Partition ^ 0x55667788, m.Sequence ^ 0x99aabbcc}
+}
+
+// value has zeros instead of half of the noise if it is packable.
+func (m erasureMarker) value(size int, packable bool, random *rand.Rand) []byte {
+	marker, _ := binary.Append([]byte(erasureMagic), binary.BigEndian, m.masked())
 	marker = appendChecksum(marker) // a partly overwritten marker must not name another record
 	value := append(make([]byte, 0, size), powerNoise()[random.IntN(len(powerNoise())-size):][:size-4]...)
+	if packable {
+		clear(value[len(value)/2:])
+	}
 	for i := 0; i < len(value); i += erasureMarkerEvery {
 		copy(value[i:], marker)
 	}
@@ -50,7 +59,7 @@ func parseErasureMarker(b []byte) (m erasureMarker, ok bool) {
 		return m, false
 	}
 	b = b[len(erasureMagic):]
-	return erasureMarker{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:])}, true
+	return erasureMarker{binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:])}.masked(), true
 }
 
 // erasureRemoval says why a record was removed, and by when its deletion deadline began. It is zero for a live record.
@@ -260,10 +269,14 @@ func erasureBatchBytes(filling bool, random *rand.Rand) int {
 func (l *erasureLog) writeBatch(ctx context.Context, client *kgo.Client, size int, abort bool, random *rand.Rand) error {
 	first := len(l.records)
 	batch := make([]*kgo.Record, 1+random.IntN(3))
+	packable := l.topic != "bulk" && l.partition%2 == 1 // the bulk topic must reach a stored size
+	if packable {
+		batch = batch[:1] // the search would not find the marker of a second record
+	}
 	for i := range batch {
 		marker := erasureMarker{l.generation, uint32(l.partition), uint32(first + i)}
 		r := &kgo.Record{Topic: l.topic, Partition: l.partition, Key: fmt.Append(nil, (first+i)%erasureKeys), Timestamp: time.Now()}
-		r.Value = marker.value(size/len(batch)+random.IntN(100), random)
+		r.Value = marker.value(size/len(batch)+random.IntN(100), packable, random)
 		batch[i] = r
 		l.locked(func() {
 			l.records = append(l.records, erasureRecord{offset: -1, size: int64(len(r.Value)), startsBatch: i == 0, aborted: abort, sent: r.Timestamp.Truncate(time.Millisecond)})
@@ -379,7 +392,7 @@ func (r *erasureReader) checkResponse(p *kmsg.FetchResponseTopicPartition) {
 func (r *erasureReader) checkRecord(record *kgo.Record) {
 	m, ok := parseErasureMarker(record.Value)
 	sequence := int(m.Sequence)
-	if !ok || !endsWithChecksum(record.Value) || m.Generation != r.generation || int32(m.Partition) != r.partition || sequence >= len(r.records) {
+	if !ok || !endsWithChecksum(record.Value) || arrivedPacked(record) || m.Generation != r.generation || int32(m.Partition) != r.partition || sequence >= len(r.records) {
 		r.fail("corrupt record at offset %d, with marker %+v", record.Offset, m)
 		return
 	}

@@ -54,6 +54,7 @@ var erasureProperties = []string{
 var erasureEvidence = map[string]string{
 	"bytes copied to sorted files": "streambus_log_compacted_bytes_total",
 	"bytes removed by compaction":  "streambus_log_cleaned_away_bytes_total",
+	"bytes saved by packing":       "streambus_topic_packing_saved_bytes_total",
 	"bytes scrubbed":               "streambus_log_scrubbed_bytes_total",
 }
 
