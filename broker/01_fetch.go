@@ -82,7 +82,7 @@ func newFetch(s *Server, r *request, req *kmsg.FetchRequest) *fetch {
 	if f.replica < 0 {
 		f.maxBytes = r.fetchLimit(f.maxBytes)
 		f.undelayed = kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagUndelayed)
-		f.consumer = r.consumer(req)
+		f.memberKey = r.memberKey()
 		f.anyReplica = req.Version >= 11 && (req.Rack != "" || s.limits.readsByRack)
 		if req.Rack != "" {
 			f.near = f.inRack(strings.Clone(req.Rack)) // the frame is released before the response

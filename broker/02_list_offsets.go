@@ -11,7 +11,8 @@ package broker
 //     (KIP-1005, from 9), and -6 the first offset that is not tiered (KIP-1023, from 11). In earlier versions they get
 //     UNSUPPORTED_VERSION.
 //   - A duplicate partition gets a single entry, with INVALID_REQUEST.
-//   - Nodes attach a consumer lag query to lookups of the latest offset (kafkaproto.TagUnreadFrom).
+//   - Lookups of the latest offset can carry a consumer lag query (kafkaproto.TagUnreadFrom). That of a coordinator needs
+//     CLUSTER_ACTION (kafkaproto.TagBacklog).
 //   - In a topic with delivery.delay.ms, the latest offset is that of the first record that is not due yet
 //     (partition/delay.go). A timestamp is a due time, and selects no offset past that one.
 //   - Lookups of the latest offset can also count or list waiting records (delay.go), and report kafkaproto.TagPackingSaving.
@@ -30,7 +31,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
@@ -69,7 +69,7 @@ type offsetListing struct {
 	backoffRanges    int                   // in the response so far
 	lookups          *objstore.Transfers   // nil until one may wait for the object store
 	deadline         time.Time             // of all such lookups
-	client           int64                 // the key of the client; 0 until it is needed
+	lookupDeadline   time.Time             // of kafkaproto.TagBacklog
 }
 
 // alreadyListed reports whether a duplicate partition is already in the response. If not, it records that the caller is
@@ -172,7 +172,7 @@ func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsR
 	default:
 		out.Offset, out.Timestamp, out.LeaderEpoch = int64(result.Offset), int64(result.Timestamp), int32(result.LeaderEpoch)
 		if p.UnknownTags.Len() > 0 && p.Timestamp == partition.LatestTimestamp {
-			addUnread(part, p, &out)
+			l.addUnread(part, p, &out)
 			l.addWaiting(part, p, &out)
 			l.addBackoffs(part, p, &out)
 			if kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagPackingSaving) {
@@ -181,60 +181,45 @@ func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsR
 			}
 		}
 	}
-	if err == nil {
-		l.noteLookup(part, p)
-	}
 	return out
 }
 
-// noteLookup records a lookup that may be a consumer's auto.offset.reset.
-func (l *offsetListing) noteLookup(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition) {
-	earliest := p.Timestamp == partition.EarliestTimestamp
-	if l.req.ReplicaID >= 0 || p.UnknownTags.Len() > 0 || (!earliest && p.Timestamp != partition.LatestTimestamp) {
-		return
-	}
-	if l.client == 0 {
-		l.client = l.r.memberKey()
-	}
-	part.NoteLookup(l.client, earliest)
-}
-
-// maxUnread limits the number of groups whose lag one request can query per partition.
-const maxUnread = 10_000
-
-// addUnread serves kafkaproto.TagUnreadFrom and kafkaproto.TagBacklog. For each offset in the query, it describes the records between
-// that offset and the end of the partition.
-func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
-	var requested, clients []int64
+// addUnread serves kafkaproto.TagBacklog, or else kafkaproto.TagUnreadFrom alone.
+func (l *offsetListing) addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+	var pairs, clients []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		switch tag {
 		case kafkaproto.TagUnreadFrom:
-			requested = kafkaproto.Int64s(value)
+			pairs = kafkaproto.Int64s(value)
 		case kafkaproto.TagBacklog:
 			clients = kafkaproto.Int64s(value)
 		}
 	})
-	if len(requested) == 0 || len(requested) > 2*maxUnread {
+	if len(pairs) > 2*partition.MaxLookups {
 		return
 	}
-	withBacklog := 2*len(clients) == len(requested)
-	result := make([]byte, 0, 8*len(requested))
-	var backlogs []byte
-	for i := range len(requested) / 2 {
-		unread, backlog := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}, diagnosis.Log{}
-		if requested[2*i+1] != out.Offset {
-			unread, backlog = part.FindBacklog(kafkaproto.Offset(requested[2*i]), kafkaproto.Offset(out.Offset))
-		}
-		result = kafkaproto.AppendInt64s(result, unread.Records, int64(unread.Since))
-		if withBacklog {
-			backlog.FromStart = part.StartsAtEarliest(clients[i])
-			backlog.Fetch = part.LastFetch(clients[i])
-			backlogs = kafkaproto.AppendInt64s(backlogs, backlog.Ints()...)
-		}
+	end := kafkaproto.Offset(out.Offset)
+	offsets := make([]kafkaproto.Offset, len(pairs)/2)
+	for i := range offsets {
+		offsets[i] = kafkaproto.Offset(pairs[2*i])
 	}
-	out.UnknownTags.Set(kafkaproto.TagUnread, result)
-	if withBacklog {
-		out.UnknownTags.Set(kafkaproto.TagBacklog, backlogs)
+	if kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagBacklog) {
+		if l.lookupDeadline.IsZero() {
+			l.lookupDeadline = l.s.env.Clock.Now().Add(partition.LookupTimeout)
+		}
+		out.UnknownTags.Set(kafkaproto.TagBacklog, part.DescribeUnread(end, offsets, clients, l.lookupDeadline).Encode())
+		return
+	}
+	var result []byte
+	for i, from := range offsets {
+		found := partition.Lookup{Records: -1, Since: kafkaproto.NoTimestamp}
+		if pairs[2*i+1] != out.Offset {
+			found = part.FindUnread(from, end)
+		}
+		result = kafkaproto.AppendInt64s(result, found.Records, int64(found.Since))
+	}
+	if result != nil {
+		out.UnknownTags.Set(kafkaproto.TagUnread, result)
 	}
 }
 
@@ -242,6 +227,11 @@ func addUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartiti
 func (l *offsetListing) resolve(key partitionKey, p *kmsg.ListOffsetsRequestTopicPartition) (r partition.ListRequest, part *partition.Partition, err error) {
 	if err = l.r.authorize(describeTopic, key.name); err != nil {
 		return r, nil, err
+	}
+	if p.UnknownTags.Len() > 0 && kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagBacklog) {
+		if err = l.r.authorize(clusterAction, clusterResource); err != nil {
+			return r, nil, err
+		}
 	}
 	if l.duplicates[key] {
 		return r, nil, kafkaproto.ErrInvalidRequest

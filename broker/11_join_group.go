@@ -55,7 +55,7 @@ func (s *Server) joinInput(r *request, req *kmsg.JoinGroupRequest) classic.JoinG
 	clientID := textOf(r.header.ClientID)
 	input := classic.JoinGroup{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID,
-		ClientID: clientID, ClientHost: memberHost(r.conn.ip), Connection: r.conn.nc.RemoteAddr().String(),
+		ClientID: clientID, ClientHost: memberHost(r.conn.ip),
 		SessionTimeout:    time.Duration(req.SessionTimeoutMillis) * time.Millisecond,
 		RebalanceTimeout:  time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
 		ProtocolType:      req.ProtocolType,

@@ -42,8 +42,7 @@ func TestJoinGroupFieldsByVersion(t *testing.T) {
 				want.Reason = "why not"
 			}
 			got := lastInput()
-			want.Connection = got.(classic.JoinGroup).Connection
-			if !reflect.DeepEqual(got, want) || !strings.HasPrefix(want.Connection, "127.0.0.1:") {
+			if !reflect.DeepEqual(got, want) {
 				t.Errorf("version %d:\ngot  %+v\nwant %+v", v, got, want)
 			}
 			if resp.ErrorCode != 0 || resp.Generation != 3 || *resp.Protocol != "range" || resp.LeaderID != "m" || resp.MemberID != "m" ||

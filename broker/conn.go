@@ -108,7 +108,7 @@ type peer struct {
 	standby          standby.Conn
 	commits          commitRun
 	sampler          partition.Sampler
-	consumer         partition.Consumer
+	memberKey        int64     // see request.memberKey
 	lastRequest      time.Time // when it arrived
 	misdirected      time.Time // see produce.findLeader
 	usesLeaders      bool      // it has sent Produce or Fetch (isolation.go)

@@ -6,46 +6,23 @@ package broker
 import (
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/streambus/streambus/broker/internal/librdkafka"
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/system/monotime"
-	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/partition"
 )
 
 const notePositionsInterval = 5 * time.Second
 
-// consumer identifies the client of the request's connection, by the connection's first fetch.
-func (r *request) consumer(req *kmsg.FetchRequest) partition.Consumer {
-	c := r.conn
-	if c.consumer.Client != 0 {
-		return c.consumer
+// memberKey returns the Key that the client has as a member of a group, by the connection's first fetch.
+func (r *request) memberKey() int64 {
+	if r.conn.memberKey == 0 {
+		r.conn.memberKey = diagnosis.NewMember(textOf(r.header.ClientID), memberHost(r.conn.ip)).Key()
 	}
-	c.consumer = partition.Consumer{Client: r.memberKey(), Pacing: c.pacing()}
-	if c.forwarded {
-		c.consumer.Pacing = diagnosis.Pacing(max(kafkaproto.TaggedOffset(&req.UnknownTags, kafkaproto.TagPacing), 0))
-	}
-	return c.consumer
-}
-
-// pacing returns the pacing of the library that the client has named.
-func (c *conn) pacing() diagnosis.Pacing {
-	switch {
-	case c.software == "apache-kafka-java":
-		return diagnosis.OnPoll
-	case c.software == "kgo":
-		return diagnosis.OneAhead
-	case librdkafka.Is(c.software, c.softwareVersion):
-		return diagnosis.Background
-	}
-	return diagnosis.UnknownPacing
+	return r.conn.memberKey
 }
 
 // notePositions reports the fetch offsets that are due.
 func (f *fetch) notePositions() {
-	if f.consumer.Pacing == diagnosis.UnknownPacing {
+	if f.memberKey == 0 {
 		return
 	}
 	now := monotime.Of(f.s.env.Clock.Now())
@@ -65,13 +42,7 @@ func (f *fetch) notePositions() {
 
 func (f *fetch) notePosition(p *sessionPartition, now monotime.Instant) {
 	if p.part != nil && p.result.Err == nil {
-		p.part.NoteFetch(now, f.consumer, p.notedOffset, p.offset)
+		p.part.NoteFetch(now, f.memberKey, p.offset)
 		p.notedOffset = p.offset
 	}
-}
-
-// memberKey returns the Key that the request's client has as a member of a group.
-func (r *request) memberKey() int64 {
-	member := diagnosis.NewMember("", textOf(r.header.ClientID), memberHost(r.conn.ip))
-	return member.Key()
 }

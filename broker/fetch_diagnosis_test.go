@@ -2,11 +2,11 @@ package broker
 
 import (
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"time"
 
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/testing/invariants"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 func TestFetchPositionsAllocateNothing(t *testing.T) {
@@ -16,19 +16,25 @@ func TestFetchPositionsAllocateNothing(t *testing.T) {
 	b := startBroker(t, onDisk())
 	b.createTopic("t", 1)
 	b.dial().mustProduce("t", 0, "first", "second")
-	member := diagnosis.NewMember("", "test", "127.0.0.1")
-	b.partition("t", 0).LastFetch(member.Key())
-	measure := func(software string) float64 {
-		c := b.dial()
-		roundTrip[*kmsg.ApiVersionsResponse](c, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})
-		frames := [][]byte{frameOf(fetchRequest("t", 0, 0), 1), frameOf(fetchRequest("t", 0, 1), 1)}
+	c := b.dial()
+	frames := [][]byte{frameOf(fetchRequest("t", 0, 0), 1), frameOf(fetchRequest("t", 0, 1), 1)}
+	measure := func() float64 {
 		return testing.AllocsPerRun(500, func() {
 			c.exchange(frames[0])
 			c.exchange(frames[1])
 		})
 	}
-	without, with := measure("unknown"), measure("apache-kafka-java")
-	if with > without+1 { // one in each fetch would add two
+	fetched := func() kafkaproto.Offset {
+		return b.partition("t", 0).DescribeUnread(2, nil, []int64{diagnosis.NewMember("test", "127.0.0.1").Key()}, time.Time{}).Fetches[0]
+	}
+	without := measure()
+	if offset := fetched(); offset != kafkaproto.NoOffset {
+		t.Errorf("the offset %d was recorded before the first query", offset)
+	}
+	if with := measure(); with > without+1 { // one in each fetch would add two
 		t.Errorf("two fetches have %v allocations with positions, and %v without", with, without)
+	}
+	if offset := fetched(); offset != 0 {
+		t.Errorf("the client fetches at %d, want the offset to which it keeps going back", offset)
 	}
 }

@@ -34,10 +34,10 @@ type fetch struct {
 	undelayed          bool // see kafkaproto.TagUndelayed
 	anyReplica         bool // a follower may serve this consumer; for this and near, see partition.ReadRequest
 	near               func(int32) bool
-	wantsHighWatermark bool // the follower also waits for a high watermark to advance
-	reportOnly         bool // the fetch only reports the follower's positions, and gets no records; see kafkaproto.TagPipelined
-	idleFollower       bool // see kafkaproto.TagIdle
-	consumer           partition.Consumer
+	wantsHighWatermark bool  // the follower also waits for a high watermark to advance
+	reportOnly         bool  // the fetch only reports the follower's positions, and gets no records; see kafkaproto.TagPipelined
+	idleFollower       bool  // see kafkaproto.TagIdle
+	memberKey          int64 // 0 for a follower
 	minBytes           int
 	maxBytes           int
 	maxWait            time.Duration

@@ -130,7 +130,6 @@ func newGatewayClient(c *conn) *gateway.Client {
 	return gateway.NewClient(gateway.Options{
 		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: bufferpool.Get, PutBuffer: bufferpool.Put, HangUp: c.drain,
 		SendsPipes: c.raw != nil && c.tls == nil, Diskless: s.partitions.Diskless(), Disconnected: c.isDisconnected,
-		Pacing: int64(c.pacing()),
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)
 			return nc, logged(node, err)

@@ -51,7 +51,7 @@ func serveHealth(s *Server, r *request, body []byte, authorize func(kmsg.ACLOper
 }
 
 func (s *Server) runHealthRequest(r *request, req health.Request) (any, error) {
-	o := health.Options{Ignore: req.Ignore, MayDescribe: func(kind health.Kind, name string) bool {
+	o := health.Options{Ignore: req.Ignore, Groups: req.Groups, MayDescribe: func(kind health.Kind, name string) bool {
 		if kind == health.KindGroup {
 			return r.may(describeGroup, name)
 		}

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/binary"
+	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
@@ -29,6 +32,17 @@ const (
 	kgoSlow          = "kgo-slow"
 	kgoThrottled     = "kgo-throttled"
 	kgoFlooding      = "kgo-flooding"
+	javaHung         = "java-hung"   // a static member
+	javaDriver       = "java-driver" // joins, but another client reads
+	streamsCrashing  = "streams-crashing"
+	streamsDeployed  = "streams-deployed" // stops and starts cleanly
+	kgoCrashing      = "kgo-crashing"     // on one of three partitions
+	kgoShared        = "kgo-shared"       // two services, of which that of deadTopic dies
+	kgoLimited       = "kgo-limited"      // by a quota
+	kgoRetrying      = "kgo-retrying"
+	kgoUncommitted   = "kgo-uncommitted"
+	kgoUnjoined      = "kgo-unjoined"
+	kgoScheduled     = "kgo-scheduled" // a static member
 )
 
 var healthyApplications = []string{javaHealthy, rdkafkaHealthy, kgoHealthy}
@@ -38,11 +52,23 @@ var applicationTopics = map[string]string{
 	javaHealthy: "orders", javaPoisoned: "payments", javaBlocked: "reports", javaDenied: "salaries",
 	rdkafkaHealthy: "clicks", rdkafkaBlocked: "videos", rdkafkaOversized: "images",
 	kgoHealthy: "shipments", kgoSlow: "emails", kgoThrottled: "exports", kgoFlooding: "traces",
+	javaHung: "invoices", javaDriver: "events", streamsCrashing: "scores", streamsDeployed: "views",
+	kgoCrashing: "tickets", kgoShared: "charges", kgoLimited: "audits", kgoRetrying: "retries", kgoUncommitted: "prices", kgoUnjoined: "sensors", kgoScheduled: "totals",
 }
+
+// defaultObjective replaces the brokers' default. It is far longer than the commit intervals of the healthy applications, and than a failover.
+const defaultObjective = 45 * time.Second
+
+// ownObjectives are for the groups whose records wait by design.
+var ownObjectives = map[string]time.Duration{kgoRetrying: 10 * time.Minute, streamsDeployed: 2 * time.Minute}
+
+// poisonedApplications fail on the record at poisonOffset of partition 0, which is not a number.
+var poisonedApplications = []string{javaPoisoned, javaHung, streamsCrashing, kgoCrashing}
 
 const (
 	poisonOffset = 5
 	floodHost    = "127.0.0.2"
+	deadTopic    = "refunds"
 )
 
 // faultySite is three nodes with healthy and faulty applications, which run until the test ends.
@@ -55,11 +81,12 @@ type faultySite struct {
 func startFaultySite(t *testing.T) *faultySite {
 	needLinux(t) // for floodHost
 	needJava(t)
-	s := &faultySite{securedNodes: startSecuredNodes(t, clusterNodes, "sasl.enabled.mechanisms=SCRAM-SHA-512")}
+	s := &faultySite{securedNodes: startSecuredNodes(t, clusterNodes, "sasl.enabled.mechanisms=SCRAM-SHA-512",
+		fmt.Sprint("group.lag.objective.ms=", defaultObjective.Milliseconds()))}
 	t.Cleanup(s.running.Wait) // after the drivers have been killed, which ends their requests
 	for name, topic := range applicationTopics {
 		partitions := 1
-		if slices.Contains(healthyApplications, name) {
+		if slices.Contains(healthyApplications, name) || name == kgoCrashing {
 			partitions = clusterNodes
 		}
 		createTopic(t, s, topic, partitions)
@@ -69,6 +96,22 @@ func startFaultySite(t *testing.T) *faultySite {
 		s.allow("topic:"+topic+" User:"+name+" * all allow", "group:"+name+" User:"+name+" * read allow")
 	}
 	setQuotas(t, s.nodes[0], []string{"user=" + kgoThrottled + " 1024"})
+	quotas, err := s.admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new(kgoLimited)}}, Ops: []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 40}},
+	}})
+	noError(t, err)
+	noError(t, quotas[0].Err)
+	createTopic(t, s, deadTopic, 1)
+	s.allow("topic:" + deadTopic + " User:" + kgoShared + " * all allow")
+	for name, objective := range ownObjectives {
+		_, err := commandAt(s, fmt.Sprintf("config set group %s lag.objective.ms=%d", name, objective.Milliseconds()))
+		noError(t, err)
+	}
+	for _, name := range []string{streamsCrashing, javaBlocked, rdkafkaBlocked} { // they fail before they can commit
+		var earlierRun kadm.Offsets
+		earlierRun.AddOffset(applicationTopics[name], 0, poisonOffset, -1)
+		eventuallySucceeds(t, func() error { return s.admin.CommitAllOffsets(t.Context(), name, earlierRun) })
+	}
 	for name := range applicationTopics {
 		s.addUser(name) // last, so that a node that knows a user also knows the ACLs
 	}
@@ -76,6 +119,8 @@ func startFaultySite(t *testing.T) *faultySite {
 	s.startJava()
 	s.startLibrdkafka()
 	s.startFranzGo()
+	s.startFaultyServices()
+	s.startUnusualConsumers()
 	return s
 }
 
@@ -97,32 +142,40 @@ func (s *faultySite) repeat(name string, pause time.Duration, step func(context.
 	})
 }
 
-// startInput writes four numbers per second for each faulty consumer. One record of javaPoisoned is not a number.
+// startInput writes four numbers per second to each partition whose consumer does not write its own.
 func (s *faultySite) startInput() {
-	client := openClient(s.t, s, kgo.ClientID("input"))
+	client := openClient(s.t, s, kgo.ClientID("input"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	names := slices.Concat(slices.Collect(maps.Keys(faultyGroups)), slices.Collect(maps.Keys(unusualGroups)))
 	var offset uint64
-	s.repeat("input", time.Second, func(ctx context.Context) error {
+	write := func(ctx context.Context) error {
 		var batch []*kgo.Record
 		for range 4 {
-			for _, name := range []string{javaPoisoned, javaBlocked, rdkafkaBlocked, kgoSlow} {
-				r := &kgo.Record{Topic: applicationTopics[name], Value: binary.BigEndian.AppendUint64(nil, offset)}
-				if name == javaPoisoned && offset == poisonOffset {
+			number := binary.BigEndian.AppendUint64(nil, offset)
+			for _, name := range names {
+				r := &kgo.Record{Topic: applicationTopics[name], Value: number}
+				if slices.Contains(poisonedApplications, name) && offset == poisonOffset {
 					r.Value = []byte("not a number")
 				}
 				batch = append(batch, r)
 			}
+			batch = append(batch, &kgo.Record{Topic: deadTopic, Value: number}, &kgo.Record{Topic: applicationTopics[kgoCrashing], Partition: 1, Value: number})
 			offset++
 		}
 		return client.ProduceSync(ctx, batch...).FirstErr()
-	})
+	}
+	for offset <= poisonOffset { // before any consumer starts there
+		noError(s.t, write(s.t.Context()))
+	}
+	s.repeat("input", time.Second, write)
 }
 
 func (s *faultySite) startJava() {
 	role := func(role, name string) string {
 		return strings.Join([]string{role, name, passwordOf(name), applicationTopics[name]}, ",")
 	}
-	command := javaArgs(s.t, "128m", "Applications", strings.Join(s.encrypted, ","), s.path("ca.pem"),
-		role("produce", javaHealthy), role("consume", javaHealthy), role("consume", javaPoisoned), role("block", javaBlocked), role("produce", javaDenied))
+	command := javaArgs(s.t, "192m", "Applications", strings.Join(s.encrypted, ","), s.path("ca.pem"),
+		role("produce", javaHealthy), role("consume", javaHealthy), role("consume", javaPoisoned), role("block", javaBlocked), role("produce", javaDenied),
+		role("hang", javaHung), role("drive", javaDriver), role("stream", streamsCrashing), role("deploy", streamsDeployed))
 	s.java = newJVM(s.t, "the Java applications", withSource(s.t, "Applications.java", command))
 	s.java.start()
 }
@@ -174,9 +227,88 @@ func (s *faultySite) startLibrdkafka() {
 	s.repeat(rdkafkaOversized, 15*time.Second, func(context.Context) error { return oversized.ask("send", image, nil) })
 }
 
+func (s *faultySite) franzGoOptions(name string, opts ...kgo.Opt) []kgo.Opt {
+	return append(opts, kgo.SeedBrokers(s.encrypted...), kgo.ClientID(name), kgo.DefaultProduceTopic(applicationTopics[name]),
+		kgo.SASL(scram.Auth{User: name, Pass: passwordOf(name)}.AsSha512Mechanism()))
+}
+
 func (s *faultySite) franzGo(name string, opts ...kgo.Opt) *kgo.Client {
-	return openClient(s.t, s, append(opts, kgo.SeedBrokers(s.encrypted...), kgo.ClientID(name), kgo.DefaultProduceTopic(applicationTopics[name]),
-		kgo.SASL(scram.Auth{User: name, Pass: passwordOf(name)}.AsSha512Mechanism()))...)
+	return openClient(s.t, s, s.franzGoOptions(name, opts...)...)
+}
+
+// supervise starts a consumer again whenever run has returned, after a pause.
+func (s *faultySite) supervise(name string, pause time.Duration, run func(context.Context, *kgo.Client) error, opts ...kgo.Opt) {
+	opts = s.franzGoOptions(name, slices.Concat([]kgo.Opt{kgo.DialTLSConfig(s.clientTLS()), kgo.ConsumeTopics(applicationTopics[name])}, opts)...)
+	s.repeat(name, pause, func(ctx context.Context) error {
+		client, err := kgo.NewClient(opts...)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return run(ctx, client)
+	})
+}
+
+// commitOnce commits the records of one poll.
+func commitOnce(ctx context.Context, client *kgo.Client) error {
+	return client.CommitRecords(ctx, client.PollFetches(ctx).Records()...)
+}
+
+// pollForever commits automatically, unless that is disabled.
+func pollForever(ctx context.Context, client *kgo.Client) error {
+	for ctx.Err() == nil {
+		client.PollFetches(ctx)
+	}
+	return nil
+}
+
+func (s *faultySite) startFaultyServices() {
+	s.supervise(kgoCrashing, 3*time.Second, func(ctx context.Context, client *kgo.Client) error {
+		for failed := false; !failed && ctx.Err() == nil; {
+			var done []*kgo.Record
+			for _, r := range client.PollFetches(ctx).Records() {
+				failed = failed || len(r.Value) != 8
+				if !failed || r.Partition != 0 {
+					done = append(done, r)
+				}
+			}
+			if err := client.CommitRecords(ctx, done...); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, kgo.ConsumerGroup(kgoCrashing), kgo.DisableAutoCommit())
+
+	s.supervise(kgoShared, 0, pollForever, kgo.ConsumerGroup(kgoShared))
+	s.supervise(kgoShared, time.Hour, func(ctx context.Context, client *kgo.Client) error {
+		for commitOnce(ctx, client) != nil && ctx.Err() == nil { // the other service may cause a rebalance
+		}
+		return nil
+	}, kgo.ConsumerGroup(kgoShared), kgo.ConsumeTopics(deadTopic), kgo.DisableAutoCommit())
+
+	s.supervise(kgoLimited, 0, pollForever, kgo.ConsumerGroup(kgoLimited), kgo.FetchMaxPartitionBytes(1))
+}
+
+// startUnusualConsumers starts healthy applications that do not commit each record at once as a permanent member.
+func (s *faultySite) startUnusualConsumers() {
+	s.supervise(kgoRetrying, 0, func(ctx context.Context, client *kgo.Client) error {
+		if err := commitOnce(ctx, client); err != nil {
+			return err
+		}
+		client.PauseFetchTopics(applicationTopics[kgoRetrying]) // the next record is due after the test
+		<-ctx.Done()
+		return nil
+	}, kgo.ConsumerGroup(kgoRetrying), kgo.DisableAutoCommit())
+
+	s.supervise(kgoUncommitted, 0, pollForever, kgo.ConsumerGroup(kgoUncommitted), kgo.DisableAutoCommit())
+
+	s.supervise(kgoScheduled, 8*time.Second, commitOnce,
+		kgo.ConsumerGroup(kgoScheduled), kgo.DisableAutoCommit(), kgo.InstanceID(kgoScheduled), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second))
+
+	unjoined := s.franzGo(kgoUnjoined, kgo.DialTLSConfig(s.clientTLS()), kgo.ConsumeTopics(applicationTopics[kgoUnjoined]))
+	s.repeat(kgoUnjoined, 10*time.Second, func(ctx context.Context) error {
+		return kadm.NewClient(unjoined).CommitAllOffsets(ctx, kgoUnjoined, kadm.OffsetsFromFetches(unjoined.PollFetches(ctx)))
+	})
 }
 
 // produceWith writes incompressible records of a size.

@@ -3,23 +3,31 @@ package compat
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// faultyGroups has the diagnosis that `group list` must show for each faulty consumer: how it begins, and a pattern for the cause.
-var faultyGroups = map[string]struct{ state, cause string }{
-	javaPoisoned:   {"WARNING stuck", fmt.Sprintf(`payments:0 at offset %d\b`, poisonOffset)},
-	javaBlocked:    {"WARNING rebalancing", `127\.0\.0\.1 exceeded max\.poll\.interval\.ms \(10s\)`},
-	rdkafkaBlocked: {"WARNING rebalancing", `probably exceeded max\.poll\.interval\.ms \(10s\)`},
-	kgoSlow:        {"falling behind", `arrive and [\d.]+ are consumed per second`},
+// faultyGroups has patterns for the warning that `group list` must show for each faulty consumer: the state, the cause and the record.
+var faultyGroups = map[string]struct{ state, cause, record string }{
+	javaPoisoned:    {"stuck", "", `payments:0 at offset 5, client "java-poisoned" on 127\.0\.0\.1`},
+	javaBlocked:     {"rebalancing", `"java-blocked" on 127\.0\.0\.1 left, with the reason "consumer poll timeout`, `reports:0 at offset 5,`},
+	javaHung:        {"no members", `"java-hung" on 127\.0\.0\.1 stopped sending heartbeats`, `invoices:0 at offset 5,`},
+	streamsCrashing: {"rebalancing", `"streams-crashing-\S+" on 127\.0\.0\.1 (was replaced|stopped sending)`, `scores:0 at offset 5,`},
+	rdkafkaBlocked:  {"rebalancing", `"rdkafka-blocked" on 127\.0\.0\.1 left`, `videos:0 at offset 5,`},
+	kgoSlow:         {"falling behind", `arrive and [\d.]+ are consumed per second`, `emails:0 at offset \d+, client "kgo-slow"`},
+	kgoCrashing:     {"rebalancing", `"kgo-crashing" on 127\.0\.0\.1 left`, `tickets:0 at offset 5,`},
+	kgoShared:       {"stuck", `no member is assigned to 1 partition; .*"kgo-shared" on 127\.0\.0\.1 left`, deadTopic + `:0 at offset \d+, no member`},
+	kgoLimited:      {"[a-z ]+", `THROTTLED: exceeds its consumer_byte_rate`, `audits:0 at offset \d+, client "kgo-limited"`},
+}
+
+// unusualGroups has a pattern for the diagnosis of the healthy consumers that are not simply current. None may ever have a warning.
+var unusualGroups = map[string]string{
+	javaDriver: "unknown: .*nothing is committed", streamsDeployed: "current", kgoRetrying: "stuck", kgoUncommitted: "not committing",
+	kgoUnjoined: "current", kgoScheduled: "current|no members",
 }
 
 // faultyClients has a pattern for the error that `client list` must show for each faulty producer.
@@ -29,49 +37,35 @@ var faultyClients = map[string]string{
 	kgoThrottled:     `THROTTLED .*producer_byte_rate`,
 }
 
-const (
-	// commandPause paces the commands, each of which is a process.
-	commandPause = 2 * time.Second
-	// handoverTime covers three of the rounds in which a coordinator sends its diagnoses to its successors. It is far shorter than the time
-	// that a new coordinator needs to find any of the faults on its own.
-	handoverTime = 15 * time.Second
-)
+// commandPause paces the commands, each of which is a process.
+const commandPause = 2 * time.Second
 
 // TestFaultyApplicationsAreNamed checks that one command names the client and the cause of each fault, and that nothing warns about the
-// healthy applications. It mostly waits for the thresholds of the diagnosis, which are not configurable.
+// healthy applications. It mostly waits for the objective, once at the start and once after a coordinator has failed.
 func TestFaultyApplicationsAreNamed(t *testing.T) {
 	notKafka(t)
 	parallel(t)
 	s := startFaultySite(t)
 
-	groups := s.await("group list", s.checkCauses)
+	groups := s.await("group list", s.checkCauses())
 	s.await("client list", checkClientList)
 	s.await("client list --by-host", func(out string) error { return checkFirstRow(out, floodHost) })
-	s.awaitHealth()
-	all := slices.Collect(maps.Keys(faultyGroups))
-	s.keepsDiagnoses(all...)
-
-	t.Log("moving the coordinator of each group")
-	before := groupRows(groups)
-	s.moveCoordinators()
-	s.keepsDiagnoses(all...)
-	groups = s.await("group list", func(out string) error {
-		for name, row := range groupRows(out) {
-			if row.coordinator == before[name].coordinator {
-				return fmt.Errorf("node %d still coordinates %s", row.coordinator, name)
-			}
-		}
-		return s.checkCauses(out)
-	})
-	s.await("client list", checkClientList)
 	s.awaitHealth()
 
 	failed := groupRows(groups)[javaPoisoned].coordinator
 	t.Logf("killing node %d, the coordinator of %s", failed, javaPoisoned)
 	s.node(failed).kill9()
 	s.awaitLeadersOtherThan(failed, "__consumer_offsets")
-	s.keepsDiagnoses(javaPoisoned)
-	s.await("group list", s.checkCauses)
+	s.await("group list", func(out string) error {
+		s.rejectFalseAlarms(out)
+		rows := groupRows(out)
+		for _, name := range poisonedApplications {
+			if strings.HasPrefix(rows[name].diagnosis, "current") {
+				t.Fatalf("%s is called current:\n%s", name, out)
+			}
+		}
+		return checkWarning(javaPoisoned, rows[javaPoisoned].diagnosis)
+	})
 	s.checkLogs()
 }
 
@@ -86,7 +80,7 @@ func (s *faultySite) await(command string, check func(out string) error) string 
 // poll repeats a command until it succeeds and its output passes a check. It returns that output.
 func (s *faultySite) poll(command string, check func(out string) error) string {
 	s.t.Helper()
-	for deadline := time.Now().Add(2 * waitTimeout); ; time.Sleep(commandPause) { // a fault takes up to two minutes to show
+	for deadline := time.Now().Add(2 * waitTimeout); ; time.Sleep(commandPause) { // a slow consumer takes longer than the objective to miss it
 		if !s.java.process.Running() {
 			s.t.Fatalf("%s have exited", s.java.name)
 		}
@@ -124,78 +118,49 @@ func groupRows(out string) map[string]groupRow {
 func (s *faultySite) rejectFalseAlarms(out string) {
 	s.t.Helper()
 	rows := groupRows(out)
-	for _, name := range healthyApplications {
-		if strings.Contains(rows[name].diagnosis, "WARNING") {
+	for name, row := range rows {
+		if _, faulty := faultyGroups[name]; !faulty && strings.Contains(row.diagnosis, "WARNING") {
 			s.t.Fatalf("a warning about %s:\n%s", name, out)
 		}
 	}
 }
 
-// checkCauses checks that `group list` has the state, the client and the cause of each faulty group, and that the others are current.
-func (s *faultySite) checkCauses(out string) error {
-	s.t.Helper()
-	s.rejectFalseAlarms(out)
-	rows := groupRows(out)
-	var errs []error
-	for name, want := range faultyGroups {
-		got := rows[name].diagnosis
-		client := fmt.Sprintf("client %q on 127.0.0.1", name)
-		if !strings.Contains(got, want.state+":") || !strings.Contains(got, client) || !regexp.MustCompile(want.cause).MatchString(got) {
-			errs = append(errs, fmt.Errorf("%s: want %s, %s and a match of %s", name, want.state, client, want.cause))
-		}
-	}
-	for _, name := range healthyApplications {
-		if rows[name].diagnosis != "current" || rows[name].lag == "-" {
-			errs = append(errs, fmt.Errorf("%s: want current, with commits", name))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// keepsDiagnoses watches `group list` until it has shown each of some faulty groups for handoverTime. A group may be missing or unknown while its
-// coordinator loads. Any other state than the expected one means that its history was lost.
-func (s *faultySite) keepsDiagnoses(names ...string) {
-	s.t.Helper()
-	since := map[string]time.Time{}
-	s.poll("group list", func(out string) (err error) {
+// checkCauses returns a check that passes once `group list` has shown each group's diagnosis. They need not coincide, because a busy
+// machine can delay any application.
+func (s *faultySite) checkCauses() func(out string) error {
+	seen := map[string]bool{}
+	return func(out string) error {
 		s.rejectFalseAlarms(out)
 		rows := groupRows(out)
-		for _, name := range names {
-			got, want := rows[name].diagnosis, faultyGroups[name]
-			switch {
-			case got == "" || strings.HasPrefix(got, "unknown"):
-				err = fmt.Errorf("%s has no diagnosis", name)
-				continue
-			case !strings.Contains(got, want.state+":"):
-				s.t.Fatalf("%s is no longer %q:\n%s", name, want.state, out)
-			case since[name].IsZero():
-				since[name] = time.Now()
-			}
-			if time.Since(since[name]) < handoverTime {
-				err = fmt.Errorf("%s has only just been diagnosed", name)
+		var errs []error
+		expect := func(name string, err error) {
+			if seen[name] = seen[name] || err == nil; !seen[name] {
+				errs = append(errs, err)
 			}
 		}
-		return err
-	})
+		for name := range faultyGroups {
+			expect(name, checkWarning(name, rows[name].diagnosis))
+		}
+		for name, pattern := range unusualGroups {
+			expect(name, checkDiagnosis(name, rows[name].diagnosis, pattern))
+		}
+		for _, name := range healthyApplications {
+			expect(name, checkDiagnosis(name, rows[name].lag+" "+rows[name].diagnosis, `\d+\+? current$`))
+		}
+		return errors.Join(errs...)
+	}
 }
 
-// moveCoordinators makes the second replica of each partition of __consumer_offsets its leader.
-func (s *faultySite) moveCoordinators() {
-	const topic = "__consumer_offsets"
-	m, err := metadataOf(s.nodes[0].addr, topic)
-	noError(s.t, err)
-	var req kadm.AlterPartitionAssignmentsReq
-	leaders := make([]int32, len(m.Topics[0].Partitions))
-	for _, p := range m.Topics[0].Partitions {
-		next := slices.Index(p.Replicas, p.Leader) + 1
-		replicas := slices.Concat(p.Replicas[next:], p.Replicas[:next])
-		req.Assign(topic, p.Partition, replicas)
-		leaders[p.Partition] = replicas[0]
+func checkWarning(name, got string) error {
+	want := faultyGroups[name]
+	return checkDiagnosis(name, got, fmt.Sprintf("WARNING %s: .*longer than the objective.*%s.*; %s", want.state, want.cause, want.record))
+}
+
+func checkDiagnosis(name, got, pattern string) error {
+	if !regexp.MustCompile("^(" + pattern + ")").MatchString(got) {
+		return fmt.Errorf("%s: want a match of %s", name, pattern)
 	}
-	resp, err := s.admin.AlterPartitionAssignments(s.t.Context(), req)
-	noError(s.t, err)
-	noError(s.t, resp.Error())
-	s.elect(topic, leaders...)
+	return nil
 }
 
 // checkClientList checks the two tables of `client list`: the clients, and their errors.
@@ -233,25 +198,23 @@ func namesHealthyApplication(text string) bool {
 	return slices.ContainsFunc(healthyApplications, func(name string) bool { return strings.Contains(text, name) })
 }
 
-// awaitHealth waits until health reports each group that has a warning. No finding may name a healthy application.
+// awaitHealth waits until health lists each group that has a warning. That fails the command only on request.
 func (s *faultySite) awaitHealth() {
 	s.t.Helper()
-	var out string
-	eventuallySucceeds(s.t, func() error {
-		time.Sleep(commandPause)
-		out, _ = commandAt(s, "cluster health") // a finding makes the command fail
+	s.poll("cluster health -o json", func(out string) error {
 		if namesHealthyApplication(out) {
 			s.t.Fatalf("health names a healthy application:\n%s", out)
 		}
-		for name, want := range faultyGroups {
-			state, warning := strings.CutPrefix(want.state, "WARNING ")
-			if warning && !strings.Contains(out, "group "+name+": "+state) {
-				return fmt.Errorf("health does not report %s as %s:\n%s", name, state, out)
+		for name := range faultyGroups {
+			if !strings.Contains(out, strconv.Quote(name)) {
+				return fmt.Errorf("health does not list %s", name)
 			}
 		}
 		return nil
 	})
-	s.t.Logf("$ streambus cluster health\n%s", out)
+	if out, err := commandAt(s, "cluster health --groups"); err == nil || !strings.Contains(out, "WARNING group_lagging") {
+		s.t.Errorf("cluster health --groups: %v\n%s", err, out)
+	}
 }
 
 // checkLogs checks that the rejected clients are in the nodes' logs, and that no warning or rejection names a healthy application.

@@ -20,6 +20,9 @@ const FlushPolicyLevel = 8
 // PackingLevel is the first level at which leaders pack batches. An earlier release would send them to consumers as they are stored.
 const PackingLevel = 9
 
+// LagObjectiveLevel is the first level with the objectives of groups.
+const LagObjectiveLevel = 9
+
 // configLevels has the first level of streambus.version at which every release accepts a dynamic config. After a rollback, an earlier
 // release would ignore the config, and might reject all other changes of its resource, or replace all configs of a topic with the defaults.
 //
@@ -46,6 +49,7 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"ssl.client.ca.certificates":                       7,
 		"ssl.client.ca.user.NAME":                          7,
 		"log.flush.policy":                                 FlushPolicyLevel,
+		"group.lag.objective.ms":                           LagObjectiveLevel,
 		"log.packing.enable":                               PackingLevel,
 		config.MaxPartitionsKey:                            9,
 		config.MaxReplicasKey:                              9,
@@ -87,6 +91,7 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"streams.task.offset.interval.ms":           3,
 		"share.redelivery.backoff.max.ms":           DeliveryDelayLevel,
 		"share.redelivery.backoff.ms":               DeliveryDelayLevel,
+		"lag.objective.ms":                          LagObjectiveLevel,
 	},
 }
 

@@ -9,7 +9,7 @@ func (m *Machine) overview() []GroupOverview {
 		}
 		row := GroupOverview{
 			ListedGroup: ListedGroup{Group: g.id, ProtocolType: g.kind.ProtocolType(), State: g.kind.State(), Type: g.kind.Type()},
-			Members:     g.kind.MemberCount(), Topics: make([]TopicPositions, 0, len(g.topics)), Membership: g.kind.Observe(m.step.Now),
+			Topics:      make([]TopicPositions, 0, len(g.topics)), Membership: g.kind.Observe(),
 		}
 		row.Membership.Stable = row.State == "Stable"
 		opaque := row.Type == classicType && row.ProtocolType != "consumer" // the subscriptions cannot be read
@@ -19,7 +19,7 @@ func (m *Machine) overview() []GroupOverview {
 			for i := range t.entries {
 				positions[i] = Position{t.entries[i].partition, t.entries[i].offset, t.entries[i].commitTime}
 			}
-			subscribed := row.Members > 0 && (opaque || g.kind.Subscribes(name))
+			subscribed := g.kind.MemberCount() > 0 && (opaque || g.kind.Subscribes(name))
 			row.Topics = append(row.Topics, TopicPositions{Topic: name, TopicID: t.id, Partitions: positions, Subscribed: subscribed})
 		}
 		out = append(out, row)

@@ -149,7 +149,6 @@ type Overview struct{}
 // transactions.
 type GroupOverview struct {
 	ListedGroup
-	Members    int
 	Topics     []TopicPositions // sorted by name
 	Membership diagnosis.Membership
 }

@@ -1,8 +1,6 @@
 package groups
 
 import (
-	"time"
-
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
@@ -24,7 +22,7 @@ type kind interface {
 	// MemberCount returns the number of members.
 	MemberCount() int
 	// Observe returns the members, their partitions and their recent departures.
-	Observe(now time.Time) diagnosis.Membership
+	Observe() diagnosis.Membership
 
 	// Replay applies any record of the group except the tombstone that deletes it. live is true if a Step of this
 	// machine has just produced the record, and false while the log is being loaded.

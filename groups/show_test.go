@@ -14,7 +14,6 @@ import (
 	"github.com/streambus/streambus/groups/consumer"
 	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/groups/streams"
-	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -212,19 +211,20 @@ func showReply(r machine.Reply) string {
 	case []GroupOverview:
 		out := ""
 		for _, g := range v {
-			out += fmt.Sprintf("\n  %s(%s %s) members=%d", g.Group, g.Type, g.State, g.Members)
+			out += fmt.Sprintf("\n  %s(%s %s) members=%d", g.Group, g.Type, g.State, len(g.Membership.Members))
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
 					out += fmt.Sprintf(" %s/%d=%d", t.Topic, p.Partition, p.Offset)
 				}
 			}
 			for _, mb := range g.Membership.Members {
-				out += fmt.Sprintf(" %s:%v", mb.ID, mb.Assigned)
+				out += fmt.Sprintf(" %s:%v", mb.ClientID, mb.Assigned)
 			}
-			for _, l := range []diagnosis.Loop{g.Membership.Failures, g.Membership.Restarts} {
-				if l.Count > 0 {
-					out += fmt.Sprintf("\n    %dx %s", l.Count, l.Departure.String())
-				}
+			if topics := g.Membership.Subscribed; len(topics) > 0 {
+				out += fmt.Sprintf(" subscribed=%v", topics)
+			}
+			for _, d := range g.Membership.Departures {
+				out += "\n    " + d.String()
 			}
 		}
 		return out

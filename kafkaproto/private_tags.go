@@ -85,13 +85,9 @@ const (
 	TagUnread     = 10000
 )
 
-// TagBacklog accompanies TagUnreadFrom. In the request, it has for each pair the key of the member's client, or 0. In the response, it
-// has for each pair the integers of a diagnosis.Log. If the log end offset is unchanged, only its FromStart and Fetch are valid.
-const TagBacklog = 10240
-
-// TagPacing is a field of the first Fetch that a gateway forwards on a connection. It has the diagnosis.Pacing of the client's library as one
-// integer, because only the gateway knows the client's software.
-const TagPacing = 10243
+// TagBacklog accompanies TagUnreadFrom in the request of a group coordinator, with the keys of the clients whose fetch offsets it wants. The
+// response has a partition.Unread in it, instead of TagUnread. Release 0.9.0 ignores it, and uses the tags 10240, 10242 and 10243, which are retired.
+const TagBacklog = 10244
 
 // Int64s reads a tagged field that is a list of integers; nil if it is none.
 func Int64s(field []byte) []int64 {

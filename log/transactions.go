@@ -44,6 +44,16 @@ func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 	return l.state.Producers().OpenTxns()[0].First, true
 }
 
+// FirstUnstableProducer returns the producer of the oldest open transaction, or -1.
+func (l *Log) FirstUnstableProducer() kafkaproto.ProducerID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.load() != nil || len(l.state.Producers().OpenTxns()) == 0 {
+		return -1
+	}
+	return l.state.Producers().OpenTxns()[0].Producer
+}
+
 // LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. If hw is
 // lower than in an earlier call, because the caller has raced with another, transactions whose markers are below that
 // earlier value still count as decided. A transaction that began below the log start offset holds the result at the

@@ -23,6 +23,7 @@ import (
 
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -195,7 +196,7 @@ func (z *zones) tierAll() {
 
 // finding returns the objects of a health check's finding, or "".
 func (z *zones) finding(check string) string {
-	report, err := cli.CheckHealth(z.t.Context(), target(z.t, z.nodes[1]), nil)
+	report, err := cli.CheckHealth(z.t.Context(), target(z.t, z.nodes[1]), health.Options{})
 	z.check(err)
 	for _, f := range report.Findings {
 		if f.Check == check {

@@ -49,7 +49,7 @@ func (o onCall) check(err error) {
 func (o onCall) await(what any, ok func(*health.Report) bool) {
 	o.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		fromCommand, err := cli.CheckHealth(o.t.Context(), o.target, nil)
+		fromCommand, err := cli.CheckHealth(o.t.Context(), o.target, health.Options{})
 		o.check(err)
 		var fromAPI health.Report
 		text := o.must("GET /v1/health", "")

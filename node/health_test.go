@@ -31,6 +31,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 func (c *healthCluster) reassign(topic string, replicas ...int32) {
@@ -216,11 +217,21 @@ func TestHealthOfLaggingGroup(t *testing.T) {
 		o.probes("/v1/topics?orderBy=-sizeBytes", true, `"sizeBytes":68,"retentionMs":604800000,"retentionBytes":-1,"cleanupPolicy":"delete"`)
 		consumer := client(t, n, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 		o.clears("group_inactive")
-		time.Sleep(90 * time.Second)
+		time.Sleep(14 * time.Minute)
+		o.clears("group_lagging")
+		time.Sleep(time.Minute)
 		o.finds("group_lagging billing: stuck")
-		o.probes("/v1/health?ignore=group_lagging", true, `"healthy":true`)
+		o.probes("/v1/health", true, `"healthy":true`)
+		o.probes("/v1/health?groups=true", true, `"status":"warning"`)
+		if r, err := cli.CheckHealth(t.Context(), o.target, health.Options{Groups: true}); err != nil || r.Healthy {
+			t.Errorf("with groups: %+v, %v", r, err)
+		}
+		o.must("PATCH /v1/configs/group/billing", `{"set":{"lag.objective.ms":"-1"}}`)
+		o.clears("group_lagging")
+		o.must("PATCH /v1/configs/group/billing", `{"set":{"lag.objective.ms":"60000"}}`)
+		o.finds("group_lagging longer than the objective of 1m")
 		o.check(consumer.CommitRecords(t.Context(), consumer.PollFetches(t.Context()).Records()...))
-		o.clears("group_inactive")
+		o.clears("group_inactive", "group_lagging")
 	})
 }
 
@@ -245,7 +256,7 @@ func TestHealthRespectsACLs(t *testing.T) {
 		admin, adminClient := as("admin")
 		bob, bobClient := as("bob")
 		admin.fallBehind(adminClient)
-		if _, err := cli.CheckHealth(t.Context(), bob.target, nil); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		if _, err := cli.CheckHealth(t.Context(), bob.target, health.Options{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			t.Errorf("without DESCRIBE on the cluster: %v", err)
 		}
 		admin.must("POST /v1/acls", `{"cluster":true,"allowPrincipals":["bob"],"operations":["describe"]}`)
@@ -267,11 +278,30 @@ func TestHealthRespectsACLs(t *testing.T) {
 		consumer, err := admin.target.Connect(t.Context(), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("other"))
 		o.check(err)
 		t.Cleanup(consumer.Close)
-		admin.finds("group_offsets_unused billing: orders")
+		admin.must("PATCH /v1/configs/group/billing", `{"set":{"lag.objective.ms":"1000"}}`)
+		admin.finds("group_lagging 1 unread record")
+		bob.await("a finding without counts", func(r *health.Report) bool {
+			return len(r.Findings) == 1 && len(r.Findings[0].Objects) == 1 && r.Findings[0].Objects[0].Detail == "stuck"
+		})
 		var resp diagnosis.Response
-		o.check(extension.GroupDiagnosis.Do(t.Context(), bobClient, diagnosis.Request{Groups: []string{"billing", "hidden"}}, &resp))
-		if d := resp.Diagnoses; d[0].State != diagnosis.UnusedOffsets || len(d[0].UnusedTopics) > 0 || !strings.Contains(d[1].Summary, "not authorized") {
+		o.check(extension.GroupDiagnosis.Do(t.Context(), bobClient, diagnosis.Request{Groups: []string{"billing", "hidden"}, AllPartitions: true}, &resp))
+		d := resp.Diagnoses
+		if !d[0].Warning || d[0].Summary != "" || len(d[0].Partitions)+len(d[0].AllPartitions) > 0 || resp.Totals[0].Lag != nil || !strings.Contains(d[1].Summary, "not authorized") {
 			t.Errorf("without DESCRIBE on the topic: %+v; on the group: %+v", d[0], d[1])
+		}
+
+		admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["describe"]}`)
+		for tag, want := range map[uint32]error{kafkaproto.TagUnreadFrom: nil, kafkaproto.TagBacklog: kerr.ClusterAuthorizationFailed} {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Timestamp = -1
+			p.UnknownTags.Set(tag, kafkaproto.AppendInt64s(nil, 0, -1))
+			req := kmsg.NewPtrListOffsetsRequest()
+			req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "orders", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+			listed, err := req.RequestWith(t.Context(), bobClient.SeedBrokers()[0])
+			o.check(err)
+			if got := kerr.ErrorForCode(listed.Topics[0].Partitions[0].ErrorCode); !errors.Is(got, want) {
+				t.Errorf("tag %d without CLUSTER_ACTION: got %v, want %v", tag, got, want)
+			}
 		}
 	})
 }

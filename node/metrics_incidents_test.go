@@ -291,7 +291,7 @@ func TestLagGrowsBehindAnUnreadableRecord(t *testing.T) {
 		}
 		disk.fail(t, nodes[1], syscall.EIO)
 		produce(t, client(t, nodes[1]), "orders", "3")
-		if unread, _ := leader(t, nodes[1], "orders", 0).FindBacklog(1, 4); unread.Since >= 0 {
+		if unread := leader(t, nodes[1], "orders", 0).FindUnread(1, 4); unread.Since >= 0 {
 			t.Fatal("the record is readable")
 		}
 		for _, group := range groups {

@@ -73,7 +73,6 @@ type Partition struct {
 	held              completionList    // see admission.go
 	flushing          *flushWaiter      // nil unless an append is traced; see AppendTimes
 	nextDeadline      time.Duration     // when expireOverdue is next due; 0 if it is not scheduled
-	lookups           startLookups
 }
 
 // leaderHint is the leader and the leader epoch according to the metadata.

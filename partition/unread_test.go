@@ -20,26 +20,28 @@ func TestUnreadCountsRecordsAndNotTheMarkersOfTransactions(t *testing.T) {
 		n.send(p, 1, batch(string(make([]byte, 2*unreadWindow)))).waitOK() // 6
 		n.send(p, 1, build(producer(9, 0, 1, true), "f")).waitOK()         // 7
 		n.marker(p, 9, 0, true)                                            // 8
-		for from, want := range []Unread{
+		lag := func(l Lookup) [2]int64 { return [2]int64{l.Records, int64(l.Since)} }
+		testTime := int64(testTime)
+		for from, want := range [][2]int64{
 			{8, testTime}, {7, testTime + 1}, {6, testTime + 2}, {5, testTime}, {4, testTime}, {3, testTime},
 			{3, testTime}, // the marker at 8 is too far away to be seen
 			{1, testTime}, {0, -1}, {0, -1},
 		} {
 			got, err := p.searchUnread(kafkaproto.Offset(from), 9)
-			if err != nil || got.Unread != want {
+			if err != nil || lag(got) != want {
 				t.Errorf("from %d: %+v, %v, want %+v", from, got, err, want)
 			}
 		}
 		if _, err := p.DeleteRecords(6); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := p.searchUnread(1, 9); err != nil || got.Unread != (Unread{8, testTime}) {
+		if got, err := p.searchUnread(1, 9); err != nil || lag(got) != [2]int64{8, testTime} {
 			t.Errorf("from before the log start: %+v, %v", got, err)
 		}
 		if _, err := p.DeleteRecords(9); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := p.searchUnread(1, 9); err != nil || got.Unread != (Unread{8, -1}) {
+		if got, err := p.searchUnread(1, 9); err != nil || lag(got) != [2]int64{8, -1} {
 			t.Errorf("from before the start of an empty log: %+v, %v", got, err)
 		}
 	})
@@ -54,18 +56,26 @@ func TestBacklogBeginsAfterAbortedRecords(t *testing.T) {
 			for i := range batches {
 				n.send(p, 1, build(producer(9, 0, int32(i), true), string(make([]byte, unreadWindow)))).waitOK()
 			}
-			end := int64(batches)
-			if _, l := p.FindBacklog(0, kafkaproto.Offset(end)); l.Next != 0 || l.Stable != 0 {
-				t.Errorf("%d open batches: %+v", batches, l)
+			end := kafkaproto.Offset(batches)
+			b := p.DescribeUnread(end, []kafkaproto.Offset{0}, nil, p.manager.now().Add(time.Second))
+			if l := b.Lookups[0]; l.Next != 0 || l.Search != SearchProvisional || b.Bounds.Stable != 0 || b.Bounds.Producer != 9 {
+				t.Errorf("%d open batches: %+v", batches, b)
 			}
 			n.marker(p, 9, 0, false)
 			end++
-			if u, l := p.FindBacklog(0, kafkaproto.Offset(end)); l.Next != end || l.Stable != end || u.Since != -1 || (u.Records == 0) != (batches == 1) {
-				t.Errorf("%d aborted batches: %+v, %+v", batches, u, l)
+			if l := p.FindUnread(0, end); l.Search != SearchPending || l.Since != -1 || (l.Records == 0) != (batches == 1) || (l.Next == end) != (batches == 1) {
+				t.Errorf("%d aborted batches: %+v", batches, l)
 			}
 			n.send(p, 1, batch("a")).waitOK()
-			if _, l := p.FindBacklog(0, kafkaproto.Offset(end+1)); l.Next != end {
+			var l Lookup
+			for range 1 + batches/unreadWindows { // each continues the last
+				l = p.FindUnread(l.Next, end+1)
+			}
+			if l.Next != end || l.Search != SearchFound || l.Records != 1 {
 				t.Errorf("a record after %d aborted batches: %+v", batches, l)
+			}
+			if l := p.DescribeUnread(end, []kafkaproto.Offset{0}, nil, p.manager.now()).Lookups[0]; l.Records != -1 {
+				t.Errorf("a lookup after the deadline: %+v", l)
 			}
 		})
 	}
@@ -79,33 +89,16 @@ func TestRetentionIsNearInItsLastTenth(t *testing.T) {
 		settings := *p.topic.Load()
 		settings.config.CleanupDelete, settings.config.Retention, settings.config.RetentionBytes = true, 10*time.Hour, p.Size()
 		p.topic.Store(&settings)
-		for _, c := range []struct {
-			age, left time.Duration
-			following float64
-			near      bool
-		}{{8 * time.Hour, 0, 0.5, false}, {9 * time.Hour, time.Hour, 0.5, true}, {11 * time.Hour, 0, 0.5, true}, {0, 0, 0.95, true}} {
-			left, near := p.retentionLeft(kafkaproto.Timestamp(p.manager.now().Add(-c.age).UnixMilli()), c.following)
-			if left.Round(time.Second) != c.left || near != c.near {
-				t.Errorf("%+v: got %s, %v", c, left, near)
-			}
+		if b := p.bounds(1000); b.ExpiringAge != 9*time.Hour || b.ExpiringBelow != 100 {
+			t.Errorf("a log of retention.bytes: %+v", b)
 		}
-	})
-}
-
-func TestOnlyALookupOfTheEarliestOffsetAloneShowsTheStart(t *testing.T) {
-	testwait.Bubble(t, func(t *testing.T) {
-		p := startNode(t, "never").one("t")
-		for client := range int64(2 * maxLookups) {
-			p.NoteLookup(100+client, true)
+		settings.config.RetentionBytes *= 2
+		if b := p.bounds(1000); b.ExpiringBelow != 0 {
+			t.Errorf("a log of half that size: %+v", b)
 		}
-		p.NoteLookup(1, true)
-		p.NoteLookup(3, false)
-		p.NoteLookup(5, false)
-		p.NoteLookup(5, true)
-		for client, want := range map[int64]bool{0: false, 1: true, 3: false, 5: false, 7: false, 100: false, 140: true} {
-			if p.StartsAtEarliest(client) != want {
-				t.Errorf("client %d: want %v", client, want)
-			}
+		settings.config.CleanupDelete = false
+		if b := p.bounds(1000); b.ExpiringAge != 0 {
+			t.Errorf("a compacted log: %+v", b)
 		}
 	})
 }

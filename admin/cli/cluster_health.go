@@ -21,14 +21,14 @@ type HealthReport health.Report
 // RestartCheck reports whether a node has caught up and can stop.
 type RestartCheck health.Restart
 
-// CheckHealth runs all health checks but those in ignore. With Apache Kafka or an older release it checks what the metadata shows, and reports
+// CheckHealth runs all health checks but those in o.Ignore. With Apache Kafka or an older release it checks what the metadata shows, and reports
 // the rest as unknown.
-func CheckHealth(ctx context.Context, t Target, ignore []string) (*HealthReport, error) {
-	if err := health.ValidateNames(health.ClusterChecks, ignore); err != nil {
+func CheckHealth(ctx context.Context, t Target, o health.Options) (*HealthReport, error) {
+	if err := health.ValidateNames(health.ClusterChecks, o.Ignore); err != nil {
 		return nil, &UsageError{err}
 	}
-	report, err := requestHealth(ctx, t, health.Request{Ignore: ignore}, func(c *health.Cluster) (*health.Report, error) {
-		return health.Evaluate(c, health.Options{Ignore: ignore}), nil
+	report, err := requestHealth(ctx, t, health.Request{Ignore: o.Ignore, Groups: o.Groups}, func(c *health.Cluster) (*health.Report, error) {
+		return health.Evaluate(c, o), nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("check health: %w", err)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/streambus/streambus/internal/health"
 )
 
 func TestHealthOfKafkaComesFromMetadata(t *testing.T) {
@@ -17,7 +19,7 @@ func TestHealthOfKafkaComesFromMetadata(t *testing.T) {
 	}
 	defer c.Close()
 	target := Target{Bootstrap: c.ListenAddrs()}
-	report, err := CheckHealth(t.Context(), target, nil)
+	report, err := CheckHealth(t.Context(), target, health.Options{})
 	if err != nil || report.Healthy || report.Status != "unknown" || report.Nodes[0].Leaders != 2 {
 		t.Errorf("%+v, %v", report, err)
 	}

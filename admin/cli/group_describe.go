@@ -34,6 +34,8 @@ type DescribeGroupsOptions struct {
 	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Transaction markers count then, and only partitions
 	// with a committed offset or a member are listed.
 	CountOffsets bool
+
+	diagnosed bool // the caller already has the diagnoses
 }
 
 // GroupDescription is one group. Fields that the view does not need are nil.
@@ -148,10 +150,10 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		}
 	}
 	if o.View == GroupOffsets {
-		var diagnoses map[string]*diagnosis.Diagnosis
+		var diagnoses map[string]diagnosis.Report
 		var diagnosing sync.WaitGroup // concurrently, because a silent leader uses up ctx
-		if !o.CountOffsets {
-			diagnosing.Go(func() { diagnoses = diagnoseGroups(ctx, client, distinct(names)) })
+		if !o.CountOffsets && !o.diagnosed {
+			diagnosing.Go(func() { diagnoses = diagnoseGroups(ctx, client, distinct(names), true) })
 		}
 		err = errors.Join(err, addLag(ctx, admin, list, o))
 		if o.Topic != "" {
@@ -164,7 +166,7 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		}
 		diagnosing.Wait()
 		for i := range list {
-			list[i].Diagnosis = diagnoses[list[i].Group]
+			list[i].Diagnosis = diagnoses[list[i].Group].Diagnosis
 			list[i].UncountedPartitions = list[i].uncounted()
 		}
 	}

@@ -5,20 +5,26 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 	"unicode"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
-// diagnoseGroups returns a diagnosis for each group. It is unknown, with the reason, if the cluster gives none.
-func diagnoseGroups(ctx context.Context, client kmsg.Requestor, names []string) map[string]*diagnosis.Diagnosis {
+// diagnoseGroups returns a report for each group. Its diagnosis is unknown, with the reason, if the cluster gives none.
+func diagnoseGroups(ctx context.Context, client *kgo.Client, names []string, allPartitions bool) map[string]diagnosis.Report {
 	const maxEscape = 6 // bytes of JSON for one of a name
-	found := make(map[string]*diagnosis.Diagnosis, len(names))
+	found := make(map[string]diagnosis.Report, len(names))
 	for len(names) > 0 {
 		n, size := 0, 0
 		for n < min(len(names), diagnosis.MaxGroups) && size < extension.GroupDiagnosis.MaxRequestBytes/2 {
@@ -26,20 +32,105 @@ func diagnoseGroups(ctx context.Context, client kmsg.Requestor, names []string) 
 			n++
 		}
 		var resp diagnosis.Response
-		err := extension.GroupDiagnosis.Do(ctx, client, diagnosis.Request{Groups: names[:n]}, &resp)
+		err := extension.GroupDiagnosis.Do(ctx, client, diagnosis.Request{Groups: names[:n], AllPartitions: allPartitions}, &resp)
 		for i, name := range names[:n] {
+			var r diagnosis.Report
 			switch {
-			case errors.Is(err, extension.GroupDiagnosis.ErrUnsupported):
-				found[name] = diagnosis.Unavailable(err.Error())
-			case err != nil || len(resp.Diagnoses) != n:
-				found[name] = diagnosis.Unavailable("the request for it failed: " + oneLine(orMissing(err).Error()))
+			case errors.Is(err, extension.GroupDiagnosis.ErrUnsupported) || (len(resp.Diagnoses) == n && resp.Totals == nil):
+				r.Diagnosis = diagnosis.Unavailable(extension.GroupDiagnosis.ErrUnsupported.Error())
+			case err != nil || len(resp.Diagnoses) != n || len(resp.Totals) != n:
+				r.Diagnosis = diagnosis.Unavailable("the request for it failed: " + oneLine(orMissing(err).Error()))
 			default:
-				found[name] = resp.Diagnoses[i]
+				r = diagnosis.Report{Diagnosis: resp.Diagnoses[i], Totals: resp.Totals[i]}
 			}
+			found[name] = r
 		}
 		names = names[n:]
 	}
+	addTransactionalIDs(ctx, client, found)
+	addMemberErrors(ctx, client, found)
 	return found
+}
+
+// addTransactionalIDs names the transactions that withhold records, as far as the caller may describe them. The others keep their producer id.
+func addTransactionalIDs(ctx context.Context, client *kgo.Client, reports map[string]diagnosis.Report) {
+	blocked := map[int64][]*diagnosis.Position{}
+	for _, r := range reports {
+		for _, positions := range [][]diagnosis.Position{r.Diagnosis.Partitions, r.Diagnosis.AllPartitions} {
+			for i := range positions {
+				if id := positions[i].ProducerID; id != nil {
+					blocked[*id] = append(blocked[*id], &positions[i])
+				}
+			}
+		}
+	}
+	if len(blocked) == 0 {
+		return
+	}
+	listed, _ := kadm.NewClient(client).ListTransactions(ctx, slices.Collect(maps.Keys(blocked)), nil)
+	for _, t := range listed {
+		for _, p := range blocked[t.ProducerID] {
+			p.TransactionalID = t.TxnID
+		}
+	}
+}
+
+// addMemberErrors adds the latest error of a client that a diagnosis names, from the client list. So the caller sees no more than that shows.
+func addMemberErrors(ctx context.Context, client *kgo.Client, reports map[string]diagnosis.Report) {
+	failing := sync.OnceValues(func() (map[int64][]clientlist.Error, error) {
+		var resp clientlist.Response
+		err := extension.Clients.Do(ctx, client, clientlist.Request{Order: "errors"}, &resp)
+		byKey := map[int64][]clientlist.Error{}
+		for _, c := range resp.Clients {
+			key := diagnosis.NewMember(c.ID, c.Host).Key()
+			byKey[key] = append(byKey[key], c.Errors...)
+		}
+		return byKey, err
+	})
+	for group, r := range reports {
+		d := r.Diagnosis
+		for _, m := range namedMembers(d) {
+			byKey, err := failing()
+			if err != nil {
+				d.Note("the members' errors are not available")
+				break
+			}
+			errs := byKey[m.Key()]
+			if i := slices.IndexFunc(errs, func(e clientlist.Error) bool { return concerns(&e, group, d) }); i >= 0 {
+				e := &errs[i]
+				d.Note("%s ago, %s got %s: %s", diagnosis.Span(time.Duration(e.AgeMs)*time.Millisecond), diagnosis.DescribeClient(m.ClientID, m.Host),
+					strings.TrimSpace(e.Code+" "+e.ResourceType+" "+e.Resource), e.Reason)
+				break
+			}
+		}
+	}
+}
+
+// namedMembers returns the members of the partitions that are not current, and then those that have departed.
+func namedMembers(d *diagnosis.Diagnosis) (members []diagnosis.Member) {
+	if len(d.Partitions) == 0 {
+		return nil
+	}
+	for _, p := range d.Partitions {
+		if p.Host != "" {
+			members = append(members, diagnosis.Member{ClientID: p.ClientID, Host: p.Host})
+		}
+	}
+	for _, departure := range d.Departures {
+		members = append(members, diagnosis.Member{ClientID: departure.ClientID, Host: departure.Host})
+	}
+	return members
+}
+
+// concerns reports whether an error is not about another group or topic. Several applications may share a client id.
+func concerns(e *clientlist.Error, group string, d *diagnosis.Diagnosis) bool {
+	switch e.ResourceType {
+	case clientlist.OnGroup:
+		return e.Resource == group
+	case clientlist.OnTopic:
+		return slices.ContainsFunc(d.Partitions, func(p diagnosis.Position) bool { return p.Topic == e.Resource })
+	}
+	return true
 }
 
 // diagnosisCell returns a diagnosis in one line. The columns before it have the lag, so it explains only the states that need more.
@@ -47,12 +138,12 @@ func diagnosisCell(d *diagnosis.Diagnosis) string {
 	switch {
 	case d == nil:
 		return "-"
-	case d.State == diagnosis.Current || (d.State == diagnosis.NoMembers && !d.RetentionNear):
+	case len(d.Partitions) > 0:
+		return headline(d) + "; " + d.Partitions[0].String()
+	case d.State == diagnosis.NoMembers && !d.Warning:
 		return d.State.Label()
 	case d.State == diagnosis.UnusedOffsets && len(d.UnusedTopics) > 0:
 		return "current, with unused offsets of " + strings.Join(d.UnusedTopics, ", ")
-	case len(d.Partitions) > 0:
-		return headline(d) + "; " + d.Partitions[0].String()
 	}
 	return headline(d)
 }
@@ -64,6 +155,22 @@ func headline(d *diagnosis.Diagnosis) string {
 	return d.Headline()
 }
 
+// positionFacts returns the facts that Position.String omits.
+func positionFacts(p *diagnosis.Position) string {
+	span := func(seconds *int64) string { return diagnosis.Span(time.Duration(*seconds) * time.Second) }
+	text := "nothing is committed"
+	if p.CommitAgeSeconds != nil {
+		text = "the commit last moved " + span(p.CommitAgeSeconds) + " ago"
+	}
+	if p.WaitSeconds != nil {
+		text = fmt.Sprintf("%d unread, waiting for %s; %s", p.Records, span(p.WaitSeconds), text)
+	}
+	if p.FetchOffset != nil {
+		text += fmt.Sprintf("; the member fetches at offset %d", *p.FetchOffset)
+	}
+	return p.State.Label() + ": " + text
+}
+
 // writeDiagnosis prints the diagnosis, and the commands for the next step.
 func (g *GroupDescription) writeDiagnosis(w io.Writer) error {
 	d := g.Diagnosis
@@ -72,14 +179,18 @@ func (g *GroupDescription) writeDiagnosis(w io.Writer) error {
 	}
 	lines := []string{"diagnosis: " + headline(d)}
 	for _, p := range d.Partitions {
-		lines = append(lines, "  "+p.String())
-		if d.State.Blocked() {
+		lines = append(lines, "  "+p.String(), "    "+positionFacts(&p))
+		if p.Records > 0 && p.Offset >= 0 && (d.Warning || p.State == diagnosis.Stuck) {
 			flags := fmt.Sprintf("--partition %d --offset %d --count 1", p.Partition, p.Offset)
 			lines = append(lines, "    show the record: "+commandOn("consume", p.Topic, flags))
 		}
 	}
+	for _, topic := range d.MissingTopics {
+		lines = append(lines, "  topic "+topic+" does not exist")
+	}
 	for _, topic := range d.UnusedTopics {
-		lines = append(lines, "  no member reads "+topic, "    delete its offsets: "+commandOn("group delete-offsets", g.Group, "--topic="+shellWord(topic)))
+		lines = append(lines, "  no member reads "+topic+": restart its consumer",
+			"    only if that is retired: "+commandOn("group delete-offsets", g.Group, "--topic="+shellWord(topic)))
 	}
 	for _, line := range lines {
 		if _, err := fmt.Fprintln(w, EscapeControl(line)); err != nil {

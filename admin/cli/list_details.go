@@ -130,23 +130,42 @@ func selectedConfigs(ctx context.Context, broker kmsg.Requestor, topics []string
 	return configs, first
 }
 
-// AddDetails fills in the member count, lag and diagnosis of the groups.
+// AddDetails fills in the member count, lag and diagnosis of the groups. Their coordinators have the totals, which saves fetching every
+// offset. It describes only the groups for which they do not.
 func (l GroupList) AddDetails(ctx context.Context, t Target) {
 	if len(l) == 0 {
 		return
 	}
-	o := DescribeGroupsOptions{View: GroupOffsets}
+	t.Timeout = min(detailsTimeout, t.timeout())
+	client, done, err := t.open(ctx)
+	if err != nil {
+		return
+	}
+	defer done()
+	diagnosing, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	reports := diagnoseGroups(diagnosing, client, distinct(l.Names()), false)
+	o := DescribeGroupsOptions{View: GroupOffsets, diagnosed: true}
 	rows := map[string]*GroupSummary{}
 	for i := range l {
-		o.Groups = append(o.Groups, l[i].Group)
-		rows[l[i].Group] = &l[i]
+		row, r := &l[i], reports[l[i].Group]
+		row.Diagnosis = r.Diagnosis
+		if r.Totals == nil {
+			o.Groups = append(o.Groups, row.Group)
+			rows[row.Group] = row
+			continue
+		}
+		row.Members = &r.Totals.Members
+		row.Lag = r.Totals.Lag
+		row.UncountedPartitions = r.Totals.Uncounted
 	}
-	t.Timeout = min(detailsTimeout, t.timeout())
+	if len(o.Groups) == 0 {
+		return
+	}
 	described, _ := DescribeGroups(ctx, t, o)
 	for _, d := range described {
 		row := rows[d.Group]
 		row.Members = &d.MemberCount
-		row.Diagnosis = d.Diagnosis
 		row.UncountedPartitions = d.UncountedPartitions
 		if row.UncountedPartitions < len(d.Partitions) {
 			row.Lag = d.TotalLag

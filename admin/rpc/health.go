@@ -32,6 +32,7 @@ func (h healthService) GetHealth(ctx context.Context, req *v1.GetHealthRequest) 
 	if err != nil {
 		return nil, err
 	}
+	o.Groups = req.Groups
 	report, err := h.s.o.Health.Report(ctx, o)
 	if err != nil {
 		return nil, err

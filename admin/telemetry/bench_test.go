@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/admin/telemetry/lag"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -44,9 +45,12 @@ func BenchmarkScrape(b *testing.B) {
 	}
 	sample := &lag.Sample{}
 	for i := range groups {
-		g := lag.Group{Name: fmt.Sprintf("group-with-a-usual-name-%04d", i), Members: 3}
+		g := lag.Group{Name: fmt.Sprintf("group-with-a-usual-name-%04d", i), Membership: diagnosis.Membership{Members: make([]diagnosis.Member, 3)}}
 		for j := range 10 {
-			g.Topics = append(g.Topics, lag.Topic{Name: r.traffic[10*i+j].Topic, Partitions: []lag.Partition{{Committed: 1_234_567_800, End: 1_234_567_890, Records: 90, Since: 1}}})
+			g.Topics = append(g.Topics, lag.Topic{
+				Name: r.traffic[10*i+j].Topic, Logs: make([]lag.Log, 1), Committed: 1,
+				Partitions: []lag.Partition{{Committed: 1_234_567_800, End: 1_234_567_890, Records: 90, Since: 1}},
+			})
 		}
 		sample.Groups = append(sample.Groups, g)
 	}

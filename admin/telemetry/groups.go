@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/telemetry/lag"
-	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
 // groupLag serves the groups that this node coordinates: by topic under names of our own, by partition under those of kafka_exporter.
@@ -29,7 +28,9 @@ var (
 	groupUncommitted = family{name: "streambus_group_uncommitted_partitions", kind: "gauge", labels: []string{"group", "topic"},
 		help: "Partitions of a topic that a group's lag omits, because they have no committed offset."}
 	groupDiagnosis = family{name: "streambus_group_diagnosis", kind: "gauge", labels: []string{"group", "state", "severity"},
-		help: "1 for the diagnosis of a group. The severity is warning if the group needs action, and otherwise none."}
+		help: "1 for the diagnosis of a group. The severity is warning if it misses its objective or retention threatens unread records, and otherwise none."}
+	groupWait = family{name: "streambus_group_wait_seconds", kind: "gauge", labels: []string{"group"},
+		help: "How long the oldest unread record of a group has waited at least, by the broker's clock."}
 	groupRebalances = family{name: "streambus_group_rebalances_total", kind: "counter", labels: []string{"group"},
 		help: "Rebalances of a group: its generation or group epoch."}
 
@@ -46,7 +47,7 @@ var (
 
 func (*groupLag) families() []*family {
 	return []*family{
-		&groupMembers, &groupRecords, &groupSeconds, &groupUncommitted, &groupDiagnosis, &groupRebalances,
+		&groupMembers, &groupRecords, &groupSeconds, &groupUncommitted, &groupDiagnosis, &groupWait, &groupRebalances,
 		&exporterMembers, &exporterOffset, &exporterLag, &exporterOffsetSum, &exporterLagSum,
 	}
 }
@@ -56,12 +57,15 @@ func (g *groupLag) read() reading {
 	s, now := g.sample(), g.now()
 	for i := range s.Groups {
 		from := &s.Groups[i]
-		of := groupRow{name: from.Name, members: from.Members, diagnosis: from.Diagnosis, rebalances: from.Rebalances, topics: make([]topicLag, len(from.Topics))}
+		of := groupRow{name: from.Name, members: len(from.Members), diagnosis: from}
 		for j := range from.Topics {
 			t := &from.Topics[j]
-			row := topicLag{topic: t.Name, partitions: t.Partitions, uncommitted: t.Uncommitted}
+			if from.Share || (t.Committed == 0 && !t.Subscribed) {
+				continue
+			}
+			row := topicLag{topic: t.Name, partitions: t.Partitions, uncommitted: len(t.Logs) - t.Committed, offsets: t.Committed}
 			row.records, row.behind, row.committed, row.known = t.Sum(now)
-			of.topics[j], of.behind, of.records = row, max(of.behind, row.behind), of.records+row.records
+			of.topics, of.behind, of.records = append(of.topics, row), max(of.behind, row.behind), of.records+row.records
 		}
 		r.groups = append(r.groups, of)
 	}
@@ -81,20 +85,19 @@ type groupRow struct {
 	behind  time.Duration
 	records int64
 
-	diagnosis  *diagnosis.Diagnosis // nil in a sum
-	rebalances int32
+	diagnosis *lag.Group // nil in a sum
 }
 
 func (g *groupRow) warns() bool { return g.diagnosis != nil && g.diagnosis.Warning }
 
 // topicLag is a group's lag on a topic.
 type topicLag struct {
-	topic              string
-	partitions         []lag.Partition // nil in a sum
-	records, committed int64
-	behind             time.Duration
-	uncommitted        int  // partitions
-	known              bool // a leader has reported the end offset of some partition
+	topic                string
+	partitions           []lag.Partition // nil in a sum
+	records, committed   int64
+	behind               time.Duration
+	offsets, uncommitted int  // partitions with a committed offset, and without one
+	known                bool // a leader has reported the end offset of some partition
 }
 
 func (t *topicLag) add(o *topicLag) {
@@ -120,10 +123,10 @@ func (r *lagReading) sumOthers(maxGroups int) {
 
 func (r *lagReading) countSeries(add func(string, int)) {
 	for i := range r.groups {
-		add("", 4+7) // and the sum of topics without series of their own
+		add("", 5+7) // and the sum of topics without series of their own
 		for j := range r.groups[i].topics {
 			t := &r.groups[i].topics[j]
-			add(t.topic, 5+2*len(t.partitions))
+			add(t.topic, 5+2*t.offsets)
 		}
 	}
 }
@@ -139,7 +142,16 @@ func (r *lagReading) write(dst []byte, own *selection) []byte {
 	}
 	count := func(i int) (float64, bool) { return float64(r.groups[i].members), true }
 	dst = exported.write(members.write(dst, &groupMembers, count), &exporterMembers, count)
-	dst = members.write(dst, &groupRebalances, func(i int) (float64, bool) { return float64(r.groups[i].rebalances), r.groups[i].diagnosis != nil })
+	ofDiagnosed := func(f *family, value func(*lag.Group) float64) {
+		dst = members.write(dst, f, func(i int) (float64, bool) {
+			if g := r.groups[i].diagnosis; g != nil {
+				return value(g), true
+			}
+			return 0, false
+		})
+	}
+	ofDiagnosed(&groupRebalances, func(g *lag.Group) float64 { return float64(g.Epoch) })
+	ofDiagnosed(&groupWait, func(g *lag.Group) float64 { return g.Wait.Seconds() })
 	return r.writePartitions(r.writeTopics(r.writeDiagnoses(dst), own), own)
 }
 
@@ -185,7 +197,7 @@ func (r *lagReading) writeTopics(dst []byte, own *selection) []byte {
 	dst = labels.write(dst, &groupUncommitted, func(i int) (float64, bool) { return float64(of[i].uncommitted), true })
 	dst = exported.write(dst, &exporterLagSum, records)
 	return exported.write(dst, &exporterOffsetSum, func(i int) (float64, bool) {
-		return float64(of[i].committed), of[i].known || len(of[i].partitions) > 0 || of[i].committed > 0
+		return float64(of[i].committed), of[i].known || of[i].offsets > 0 || of[i].committed > 0
 	})
 }
 
@@ -202,6 +214,9 @@ func (r *lagReading) writePartitions(dst []byte, own *selection) []byte {
 				continue
 			}
 			for k := range t.partitions {
+				if t.partitions[k].Committed < 0 {
+					continue
+				}
 				of = append(of, exportedLag(&t.partitions[k]))
 				labels.add(exporterLag.labels, g.name, t.topic, strconv.Itoa(int(t.partitions[k].ID)))
 			}

@@ -54,9 +54,13 @@ func (fakeReplicas) Bounds(id kafkaproto.TopicPartition) (partition.Bounds, bool
 
 // behind has a group that has read one partition to its end, and is 7 records behind in another one.
 func behind() *lag.Sample {
-	return &lag.Sample{Groups: []lag.Group{{Name: "billing", Members: 2, Rebalances: 4, Diagnosis: &diagnosis.Diagnosis{State: diagnosis.Stuck, Warning: true}, Topics: []lag.Topic{{Name: "orders", Partitions: []lag.Partition{
+	orders := lag.Topic{Name: "orders", Logs: make([]lag.Log, 2), Committed: 2, Partitions: []lag.Partition{
 		{ID: 0, Committed: 25, End: 25, Since: -1}, {ID: 1, Committed: 3, End: 10, Records: 7, Since: kafkaproto.Timestamp(time.Now().Add(-time.Minute).UnixMilli())},
-	}}}}}}
+	}}
+	return &lag.Sample{Groups: []lag.Group{{
+		Name: "billing", Membership: diagnosis.Membership{Members: make([]diagnosis.Member, 2), Epoch: 4}, Topics: []lag.Topic{orders},
+		State: diagnosis.Stuck, Warning: true, Wait: 50 * time.Second,
+	}}}
 }
 
 // source is node 1 of two, and the active controller.
@@ -140,6 +144,7 @@ func TestGroupsAndTopicsShowUnderTheNamesOfKafkaExporter(t *testing.T) {
 		`streambus_group_members{group="billing"} 2`, `streambus_group_lag_records{group="billing",topic="orders"} 7`,
 		`streambus_group_lag_seconds{group="billing",topic="orders"} 60.`,
 		`streambus_group_diagnosis{group="billing",state="stuck",severity="warning"} 1`, `streambus_group_rebalances_total{group="billing"} 4`,
+		`streambus_group_wait_seconds{group="billing"} 50`,
 		`kafka_brokers 1`, `kafka_broker_info{id="1",address="a:9092"} 1`, `kafka_topic_partitions{topic="orders"} 3`,
 		`kafka_topic_partition_current_offset{topic="orders",partition="0"} 25`, `kafka_topic_partition_oldest_offset{topic="orders",partition="0"} 5`,
 		`kafka_topic_partition_leader{topic="orders",partition="0"} 1`, `kafka_topic_partition_leader_is_preferred{topic="orders",partition="0"} 1`,

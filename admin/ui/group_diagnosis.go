@@ -1,7 +1,10 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/internal/health/diagnosis"
@@ -43,21 +46,48 @@ func diagnosisPart(g *v1.GroupDescription, mayDeleteOffsets bool) *part {
 	}
 	p := &part{Banner: &banner{diagnosisTone(d), diagnosisLabel(d), capitalized(d.GetSummary())}}
 	if len(d.Partitions) > 0 {
-		p.Table = &table{Head: head("Topic", "Partition#", "First unread record", "Unread#", "Client ID", "Host")}
+		p.Table = &table{Head: head("Topic", "Partition#", "First unread record", "Unread#", "Client ID", "Host", "Open transaction")}
 	}
 	for _, at := range d.Partitions {
-		record := cell{Text: "Offset " + grouped(at.Offset), To: recordPage(at.Topic, at.Partition, at.Offset)}
+		record := orDash("")
+		if at.Records > 0 && at.Offset >= 0 {
+			record = cell{Text: "Offset " + grouped(at.Offset), To: recordPage(at.Topic, at.Partition, at.Offset)}
+		}
+		transaction := at.GetTransactionalId()
+		if transaction == "" && at.ProducerId != nil {
+			transaction = fmt.Sprint("Producer ", *at.ProducerId)
+		}
 		p.Table.addRow(cell{Text: at.Topic, To: topicPage(at.Topic, "")}, number(at.Partition), record, number(at.Records),
-			orDash(exactName(at.GetClientId())), orDash(at.GetHost()))
+			orDash(exactName(at.GetClientId())), orDash(at.GetHost()), orDash(transaction))
+	}
+	for _, topic := range d.MissingTopics {
+		p.addLine("", link{"Topic " + topic + " does not exist.", ""})
 	}
 	for _, topic := range d.UnusedTopics {
-		pieces := []link{{"No member reads ", ""}, {topic, topicPage(topic, "")}, {", but its offsets still count as lag. ", ""}}
+		pieces := []link{{"No member reads ", ""}, {topic, topicPage(topic, "")}, {". Restart its consumer, unless that is retired. ", ""}}
 		if mayDeleteOffsets {
 			pieces = append(pieces, link{"Delete its offsets…", buildURL("/group:delete-offsets", "name", g.Group, "topic", topic)})
 		}
 		p.addLine("", pieces...)
 	}
 	return p
+}
+
+// positionCells returns the wait of a partition's oldest unread record, the age of its commit, and its member's fetch offset.
+func positionCells(d *v1.GroupDiagnosis, p *v1.GroupPartition) []cell {
+	all, at := d.GetAllPartitions(), &v1.UnreadPosition{}
+	if i, ok := slices.BinarySearchFunc(all, p, func(at *v1.UnreadPosition, p *v1.GroupPartition) int {
+		return cmp.Or(cmp.Compare(at.Topic, p.Topic), cmp.Compare(at.Partition, p.Partition))
+	}); ok {
+		at = all[i]
+	}
+	span := func(seconds *int64) cell {
+		if seconds == nil {
+			return optional(nil)
+		}
+		return numeric(diagnosis.Span(time.Duration(*seconds) * time.Second))
+	}
+	return []cell{span(at.WaitSeconds), span(at.CommitAgeSeconds), optional(at.FetchOffset)}
 }
 
 // deleteOffsetsForm offers the topics for which a group has offsets and no member. It returns nil if there are none.

@@ -121,15 +121,16 @@ func group(v *visit) error {
 		members.addLine("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(len(g.Members), "member")), ""})
 	}
 	list := v.add("Offsets")
-	list.Table = &table{Head: head("Topic", "Partition#", "Committed offset#", "Log end offset#", "Lag#", "Client ID"), Empty: "The group has no committed offsets."}
+	list.Table = &table{Head: head("Topic", "Partition#", "Committed offset#", "Log end offset#", "Lag#", "Client ID", "Waiting#", "Commit age#", "Fetch offset#"),
+		Empty: "The group has no committed offsets."}
 	for _, p := range currentPage(v, list.Table, g.Partitions) {
 		client := text(p.GetClientId())
 		if p.Error != nil {
 			client = cell{Text: *p.Error, Class: "bad"}
 		}
-		list.Table.Rows = append(list.Table.Rows, []cell{
+		list.Table.Rows = append(list.Table.Rows, append([]cell{
 			{Text: p.Topic, To: topicPage(p.Topic, "")}, number(p.Partition), optional(p.Committed), optional(p.LogEnd), optional(p.Lag), client,
-		})
+		}, positionCells(g.Diagnosis, p)...))
 	}
 	v.refreshAll()
 	if may.withGroup(name, "READ") && may.withAnyTopic("READ") {

@@ -25,7 +25,7 @@ import (
 	"github.com/streambus/streambus/objstore/diskless"
 )
 
-// Options holds a Client's dependencies on its node and its connection. All fields but Diskless, DialShared, Disconnected and Pacing must be set.
+// Options holds a Client's dependencies on its node and its connection. All fields but Diskless, DialShared and Disconnected must be set.
 type Options struct {
 	Clock  env.Clock
 	NodeID int32 // negative if Image and Dial are those of an Upstream
@@ -53,8 +53,6 @@ type Options struct {
 	Go func(func())
 	// Diskless resolves references. Without it, the leaders do.
 	Diskless *diskless.Service
-	// Pacing is the value of kafkaproto.TagPacing, or 0.
-	Pacing int64
 }
 
 // Request is a client's request. The bytes of a Produce must stay valid until Done is called. Those of other requests

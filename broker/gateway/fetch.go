@@ -229,10 +229,6 @@ func (f *fetch) send(s *source, until time.Time) {
 		}
 	}
 	l := c.linkFor(linkKey{node: s.node, fetches: true}, references && diskless == len(req.Topics))
-	if !l.fetched && c.o.Pacing != 0 {
-		req.UnknownTags.Set(kafkaproto.TagPacing, kafkaproto.AppendInt64s(nil, c.o.Pacing))
-	}
-	l.fetched = true
 	reduced := l.session.reduce(req, s.wanted)
 	l.send(f.r.Header.ClientID, reduced, references, func(o outcome) {
 		if o.err == nil {

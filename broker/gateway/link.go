@@ -50,7 +50,6 @@ type link struct {
 	key     linkKey
 	shared  bool        // see Options.DialShared
 	session linkSession // of a link for fetches
-	fetched bool        // it has carried a Fetch; owned by the caller of send
 
 	mu           sync.Mutex
 	changed      sync.Cond // on mu; wakes the writer

@@ -15,7 +15,7 @@ import (
 )
 
 func newClusterHealth(a *app) *cobra.Command {
-	var ignore []string
+	var o health.Options
 	var p poll
 	c := &cobra.Command{
 		Use:   "health",
@@ -24,19 +24,22 @@ func newClusterHealth(a *app) *cobra.Command {
 Each finding has a severity, the affected objects and the next step. The report ends with the latest results of
 "cluster verify" and "backup verify".
 
-The exit code is 0 if the cluster is healthy, and 1 after a critical, warning or unknown finding. Info findings do not count.`,
+The exit code is 0 if the cluster is healthy, and 1 after a critical, warning or unknown finding. Info findings do not count.
+Groups with a warning are listed, but count only with --groups.`,
 		Example: `  streambus cluster health
   streambus cluster health --watch
-  streambus cluster health --exit-when-healthy --max-wait 10m --ignore group_lagging
+  streambus cluster health --exit-when-healthy --max-wait 10m --ignore certificate_expiring
+  streambus cluster health --groups
   streambus cluster health -o json`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	choices(c, &ignore, "ignore", "checks to skip", health.Names(health.ClusterChecks))
+	choices(c, &o.Ignore, "ignore", "checks to skip", health.Names(health.ClusterChecks))
+	c.Flags().BoolVar(&o.Groups, "groups", false, "also fail if a group has a warning, or cannot be checked against its objective")
 	c.Flags().BoolVarP(&p.watch, "watch", "w", false, "keep checking, and print a report whenever the findings change")
 	c.Flags().BoolVar(&p.untilPassed, "exit-when-healthy", false, "like --watch, but exit once the cluster is healthy")
 	return p.command(a, c, func(ctx context.Context, _ []string) (verdict, error) {
-		report, err := cli.CheckHealth(ctx, a.target(), ignore)
+		report, err := cli.CheckHealth(ctx, a.target(), o)
 		if err != nil {
 			return verdict{}, err
 		}

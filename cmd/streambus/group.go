@@ -55,8 +55,9 @@ func newGroupDescribe(a *app) *cobra.Command {
 		Long: `Shows the committed offset, end offset (high watermark) and lag of each partition that is assigned or has a committed
 offset. A dash means no value.
 
-The diagnosis below the table says whether the group is current, catching up, falling behind, stuck or rebalancing
-repeatedly. For a stuck partition, it names the member and prints the command that shows the record.`,
+The diagnosis below the table says how long the oldest unread record has waited, and warns if that exceeds the group's
+lag.objective.ms or if retention removes unread records. It lists the partitions that are not current, with their member and
+the command that shows the record. With -o json, it has these facts for every partition.`,
 		Example: `  streambus group describe billing
   streambus group describe --all --state
   streambus group describe billing --members -o json`,

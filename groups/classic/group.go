@@ -22,7 +22,7 @@ type Group struct {
 	joinDeadline machine.Session             // when the join phase ends
 	syncDeadline machine.Session             // when members that have not sent SyncGroup are removed
 	initial      initialRebalance
-	churn        diagnosis.Churn
+	departures   diagnosis.Departures
 }
 
 // initialRebalance is the join phase of a previously empty group (KIP-134). It lasts group.initial.rebalance.delay.ms,

@@ -14,7 +14,6 @@ type JoinGroup struct {
 	InstanceID        *string
 	ClientID          string
 	ClientHost        string // in Kafka's format, "/1.2.3.4"
-	Connection        string // identifies the client's connection, or is empty
 	NewMemberID       string // ID to issue if the member needs one: client or instance ID, "-", random UUID
 	SessionTimeout    time.Duration
 	RebalanceTimeout  time.Duration // the session timeout for version 0, which lacks the field

@@ -3,7 +3,6 @@ package classic
 import (
 	"strings"
 
-	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -160,7 +159,6 @@ func (g *Group) addMember(s *machine.Step, t machine.Ticket, in *JoinGroup, id s
 	g.dropPending(s, id)
 	mb := newMember(in, id)
 	mb.isNew = true
-	mb.stay = g.churn.Join(s.Now, in.Connection)
 	if g.state == preparingRebalance && g.previous == empty {
 		g.initial.joined = true
 	}
@@ -198,9 +196,6 @@ func (g *Group) rejoin(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 	reason := rebalanceReason{member: mb.id, text: "member rejoined with a different subscription", client: in.Reason}
 	if mb.hasSameProtocols(in.Protocols) {
 		reason.text = "leader rejoined"
-	}
-	if g.state == stable {
-		mb.stay = g.churn.Rejoin(s.Now, mb.stay, diagnosis.Departure{Member: g.observeMember(mb), Reason: in.Reason})
 	}
 	g.updateMember(s, t, mb, in)
 	g.rebalanceOrCompleteJoin(s, reason)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -21,7 +22,7 @@ func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) 
 		return
 	}
 	mb := old.successor(in.NewMemberID)
-	mb.stay = g.churn.Join(s.Now, in.Connection)
+	g.noteDeparture(s, old, diagnosis.Replaced, "")
 	g.respondToJoin(s, old, joinError(old.id, kafkaproto.ErrFencedInstanceID))
 	old.respondToSync(s, SyncGroupResponse{Err: kafkaproto.ErrFencedInstanceID})
 	old.session.Stop(s)

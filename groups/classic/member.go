@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -26,7 +25,6 @@ type member struct {
 	isNew       bool           // it has not been part of a generation yet
 	pendingSync bool           // it has not sent SyncGroup in this generation
 	session     machine.Session
-	stay        diagnosis.Stay
 }
 
 // newMember creates a member from a request. It copies all data that it retains.

@@ -1,7 +1,8 @@
 package classic
 
 import (
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -9,22 +10,17 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// streamsProtocol is the assignor of Kafka Streams.
-const streamsProtocol = "stream"
-
 // Observe returns the input for the group's diagnosis.
-func (g *Group) Observe(now time.Time) diagnosis.Membership {
-	m := diagnosis.Membership{Epoch: g.generation, Restores: g.protocol != nil && *g.protocol == streamsProtocol}
+func (g *Group) Observe() diagnosis.Membership {
+	m := diagnosis.Membership{Epoch: g.generation, Subscribed: slices.Sorted(maps.Keys(g.subscribed)), Departures: g.departures}
 	for _, mb := range g.order {
 		m.Members = append(m.Members, g.observeMember(mb))
 	}
-	g.churn.Report(now, &m)
 	return m
 }
 
 func (g *Group) observeMember(mb *member) diagnosis.Member {
-	m := diagnosis.NewMember(mb.id, mb.clientID, mb.clientHost)
-	m.MaxPoll = mb.rebalanceTimeout
+	m := diagnosis.NewMember(mb.clientID, mb.clientHost)
 	var assignment kmsg.ConsumerMemberAssignment
 	if !g.isConsumer() || len(mb.assignment) == 0 || assignment.ReadFrom(mb.assignment) != nil {
 		return m
@@ -35,7 +31,7 @@ func (g *Group) observeMember(mb *member) diagnosis.Member {
 	return m
 }
 
-// noteDeparture records why a member causes a rebalance. reason is the client's own.
+// noteDeparture records why a member is removed. reason is the client's own.
 func (g *Group) noteDeparture(s *machine.Step, mb *member, cause diagnosis.Cause, reason string) {
-	g.churn.Depart(s.Now, mb.stay, diagnosis.Departure{Member: g.observeMember(mb), Cause: cause, Reason: reason, MaxPoll: mb.rebalanceTimeout})
+	g.departures.Add(s.Now, diagnosis.NewMember(mb.clientID, mb.clientHost), cause, reason)
 }

@@ -21,7 +21,7 @@ type Group struct {
 	topicsVersion int64 // version of the topic metadata when hash was last checked
 	search        *search
 	lostMembers   bool // members were removed just before a downgrade
-	churn         diagnosis.Churn
+	departures    diagnosis.Departures
 }
 
 // membership is the persistent state of a group, and the indexes derived from it. A step applies each record as soon as
@@ -62,7 +62,6 @@ type member struct {
 	join           machine.Session    // classic member's deadline for JoinGroup
 	sync           machine.Session    // classic member's deadline for SyncGroup
 	cachedResponse *HeartbeatResponse // reused for heartbeats that change nothing
-	stay           diagnosis.Stay
 }
 
 func (mb *member) rebalanceTime() time.Duration {

@@ -20,13 +20,13 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	if mb == nil {
 		return nil, g.unknownMemberError(in.MemberID)
 	}
+	g.noteDeparture(s, mb, diagnosis.Left, "")
 	resp := &HeartbeatResponse{MemberID: mb.id, Epoch: in.Epoch}
 	if in.Epoch == epochs.Away && in.InstanceID != nil {
 		mb.rebalance.Stop(s) // it has revoked all partitions
 		g.writeCurrent(s, mb, mb.temporarilyLeft())
 		return resp, nil
 	}
-	g.noteDeparture(s, mb, diagnosis.Left, "")
 	g.remove(s, mb)
 	return resp, nil
 }

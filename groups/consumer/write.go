@@ -13,13 +13,8 @@ import (
 
 func (g *Group) writeSubscription(s *machine.Step, id string, x *subscription) *member {
 	g.log.Write(s, subscriptionKey, x.fields, id)
-	isNew := g.members[id] == nil
 	g.setSubscription(id, x)
-	mb := g.members[id]
-	if isNew {
-		mb.stay = g.churn.Join(s.Now, mb.id) // a consumer keeps its member ID until it is closed
-	}
-	return mb
+	return g.members[id]
 }
 
 func (g *Group) writeEpoch(s *machine.Step, epoch int32, hash uint64) {

@@ -1,23 +1,24 @@
 package share
 
 import (
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
 // Observe returns the input for the group's diagnosis. It has no departures, because the other members keep reading during a rebalance.
-func (g *Group) Observe(time.Time) diagnosis.Membership {
-	m := diagnosis.Membership{Epoch: g.epoch}
+func (g *Group) Observe() diagnosis.Membership {
+	m := diagnosis.Membership{Epoch: g.epoch, Subscribed: slices.Sorted(maps.Keys(g.subscribers))}
 	for _, mb := range g.Describe().Members {
-		member := diagnosis.NewMember(mb.MemberID, mb.ClientID, mb.ClientHost)
+		member := diagnosis.NewMember(mb.ClientID, mb.ClientHost)
 		for _, t := range mb.Assigned {
 			member.Assign(t.Name, t.Partitions)
 		}
 		m.Members = append(m.Members, member)
 	}
 	for _, t := range g.Partitions() {
-		m.Shared = append(m.Shared, diagnosis.Assignment{Topic: t.Name, Partitions: t.Partitions})
+		m.Shared = append(m.Shared, t.Name)
 	}
 	return m
 }

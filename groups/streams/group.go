@@ -29,7 +29,7 @@ type Group struct {
 	initialDelayEnd time.Time      // end of the initial rebalance delay; zero if it is not running
 	endpointEpoch   int32          // increases when an endpoint or its tasks change
 	shutDownBy      string         // the member that requested the application's shutdown
-	churn           diagnosis.Churn
+	departures      diagnosis.Departures
 }
 
 // membership is the persistent state of a group, and the indexes derived from it. A step applies each record as soon as
@@ -61,7 +61,6 @@ type member struct {
 	rebalance      machine.Session    // deadline for revoking tasks
 	cachedResponse *HeartbeatResponse // reused for heartbeats that change nothing
 	cachedSettings Settings           // the settings for which cachedResponse is valid
-	stay           diagnosis.Stay
 }
 
 func (mb *member) rebalanceTime() time.Duration {

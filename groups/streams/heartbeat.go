@@ -54,9 +54,6 @@ func (g *Group) advance(s *machine.Step, mb *member, in *Heartbeat) *HeartbeatRe
 		wait = 0
 	}
 	mb, changed := g.update(s, mb, in)
-	if before.id == "" {
-		mb.stay = g.churn.Join(s.Now, mb.id) // a stream thread keeps its member ID until it ends
-	}
 	if mb.topologyEpoch < g.topology.Epoch {
 		resp.addStatus(StaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.", mb.topologyEpoch, g.topology.Epoch)
 	}

@@ -26,13 +26,13 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	if in.ShutDown && g.shutDownBy == "" {
 		g.shutDownBy = mb.id
 	}
+	g.noteDeparture(s, mb, diagnosis.Left)
 	resp := &HeartbeatResponse{MemberID: mb.id, Epoch: in.Epoch}
 	if in.Epoch == epochs.Away {
 		mb.rebalance.Stop(s) // it has revoked all tasks
 		g.writeCurrent(s, mb, mb.temporarilyLeft())
 		return resp, nil
 	}
-	g.noteDeparture(s, mb, diagnosis.Left)
 	g.remove(s, mb)
 	return resp, nil
 }

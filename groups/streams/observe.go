@@ -1,27 +1,28 @@
 package streams
 
 import (
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/machine"
 )
 
 // Observe returns the input for the group's diagnosis.
-func (g *Group) Observe(now time.Time) diagnosis.Membership {
-	m := diagnosis.Membership{Epoch: g.epoch}
-	m.Restores = g.topology != nil && slices.ContainsFunc(g.topology.Subtopologies, func(s Subtopology) bool { return len(s.Changelogs) > 0 })
+func (g *Group) Observe() diagnosis.Membership {
+	m := diagnosis.Membership{Epoch: g.epoch, Departures: g.departures}
+	if len(g.members) > 0 {
+		m.Subscribed = slices.Sorted(maps.Keys(g.inputs))
+	}
 	for _, mb := range g.order {
 		m.Members = append(m.Members, g.observeMember(mb))
 	}
-	g.churn.Report(now, &m)
 	return m
 }
 
 // observeMember lists the input partitions of the member's active tasks. Standby tasks read only changelogs, and commit nothing.
 func (g *Group) observeMember(mb *member) diagnosis.Member {
-	m := diagnosis.NewMember(mb.id, mb.clientID, mb.clientHost)
+	m := diagnosis.NewMember(mb.clientID, mb.clientHost)
 	if g.topology == nil {
 		return m
 	}
@@ -43,5 +44,5 @@ func (g *Group) observeMember(mb *member) diagnosis.Member {
 
 // noteDeparture records why a member is removed.
 func (g *Group) noteDeparture(s *machine.Step, mb *member, cause diagnosis.Cause) {
-	g.churn.Depart(s.Now, mb.stay, diagnosis.Departure{Member: g.observeMember(mb), Cause: cause, MaxPoll: mb.rebalanceTime()})
+	g.departures.Add(s.Now, diagnosis.NewMember(mb.clientID, mb.clientHost), cause, "")
 }

@@ -103,6 +103,14 @@ func GroupInt(c *Config, set map[string]string, name string) int64 {
 	return n
 }
 
+const lagObjectiveKey = "lag.objective.ms"
+
+// LagObjective returns how long a record may wait for a group with these properties, and whether they set it. It is negative if it is disabled.
+func (c *Config) LagObjective(set map[string]string) (objective time.Duration, own bool) {
+	_, own = set[lagObjectiveKey]
+	return duration(GroupInt(c, set, lagObjectiveKey), time.Millisecond), own
+}
+
 // GroupList returns the list that a group has for one of its properties: what is set on it, else the broker's own value.
 func GroupList(c *Config, set map[string]string, name string) []string {
 	k, _ := lookup(GroupScope, name)

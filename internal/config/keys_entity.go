@@ -11,6 +11,8 @@ var groupConfigKeys = []Key{
 		Doc: "Whether dead-letter records include the original key and value."},
 	{Name: "errors.deadletterqueue.topic.name", Type: String,
 		Doc: "Dead-letter queue topic for records that this share group could not process. Empty: none."},
+	{Name: lagObjectiveKey, Type: Long, Default: "900000", Valid: atLeast(-1), Meaning: Own, Synonyms: []string{"group." + lagObjectiveKey},
+		Doc: "How long a record may wait for the group before its diagnosis warns. If it is set, it also applies without members or commits. -1: disabled."},
 	{Name: "share.assignment.interval.ms", Type: Int, Default: "1000", Valid: atLeast(0)},
 	{Name: "share.assignor.offload.enable", Type: Boolean, Default: "true"},
 	{Name: "share.auto.offset.reset", Type: String, Default: "latest", Valid: offsetReset{},

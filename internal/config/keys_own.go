@@ -62,6 +62,8 @@ var ownKeys = []Key{
 		Doc: "Set as listener.name.NAME.gateway. The listener advertises one address for all nodes, and each node forwards requests to the others."},
 	{Name: "gateway.brokers", Type: Int, Default: "0", Valid: between{0, MaxGatewayBrokers}, Meaning: Own,
 		Doc: "Number of virtual brokers among which a gateway listener divides all partitions and groups. 0 uses one, and 12 for diskless topics."},
+	{Name: "group.lag.objective.ms", Type: Long, Default: "900000", Valid: atLeast(-1), Update: ClusterWide, Meaning: Own,
+		Doc: "Default of lag.objective.ms. It applies to groups that commit, and have had a member since the record arrived. -1: disabled."},
 	{Name: "group.share.partition.max.backoff.records", Type: Int, Default: "250000", Valid: between{100, 1000000}, Meaning: Own,
 		Doc: "Maximum number of records of one share partition that wait for a redelivery. At the limit, only retries are delivered."},
 	{Name: "import.back.step", Type: String, NoDefault: true, Valid: oneOf{"hold", "stage", "place", "stop"}, Update: ClusterWide, Meaning: Own,

@@ -78,10 +78,10 @@ var (
 	}
 	// CoordinatorDiagnosis carries a diagnosis.Request from another broker (admin/telemetry/lag/peers.go).
 	CoordinatorDiagnosis = &Call{
-		Name: "coordinator diagnosis", API: kmsg.DescribeCluster, Tag: 10242, MaxRequestBytes: 1 << 20,
+		Name: "coordinator diagnosis", API: kmsg.DescribeCluster, Tag: 10245, MaxRequestBytes: 1 << 20,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
 		ErrUnsupported: errors.New("it runs an older release"),
-		Late:           "A late memo matters only if the coordinator moves within two minutes, and only until an observation contradicts it.",
+		Late:           readOnly,
 	}
 	// ImportBack carries one word (admin/cli/import_back_wire.go). Its results name topics, ACLs and users.
 	ImportBack = &Call{

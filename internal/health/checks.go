@@ -35,7 +35,7 @@ type Check struct {
 	Severity Severity
 	Summary  string
 	NextStep string
-	// Alert names the shipped alert that covers the check. Checks of severity Info have none.
+	// Alert names the shipped alert that covers the check. Of the checks of severity Info, only groupLagging has one.
 	Alert string
 }
 
@@ -120,9 +120,6 @@ var (
 		"Make applications reuse their producers, groups and consumers. For Kafka clients, raise `node.memory.bytes`, delete unused groups, " +
 			"or lower `producer.id.expiration.ms` or `transactional.id.expiration.ms`. Spread HTTP clients over more nodes. " +
 			"For schemas, raise `schema.registry.max.total.bytes`", "ClientLimitNear"}
-	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are stuck, falling behind or rebalancing repeatedly",
-		"`streambus group describe GROUP` names the member and the record. Fix a consumer that is stuck or keeps leaving. " +
-			"If the group falls behind, speed its consumers up or add more", "GroupBehind"}
 	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing or stalled", repairObjectStore, "StoreFails"}
 	backupLate    = &Check{"backup_late", Warning, "Backups are late or failing", repairObjectStore, "BackupLate"}
 	linkLagging   = &Check{"link_lagging", Warning, "Cluster links are lagging or stalled",
@@ -163,10 +160,13 @@ var (
 		"Spread the data over more disks or brokers, or accept a longer period with `log.scrub.interval.ms`", ""}
 	recordsLost = &Check{"records_lost", Info, "Consumers skip records whose loss was accepted",
 		"Until retention or `streambus topic delete-records` removes these offsets, the partitions cannot be compacted, moved or given more replicas", ""}
+	// Options.Groups makes groupLagging a Warning.
+	groupLagging = &Check{"group_lagging", Info, "Consumer groups miss their objective, or lose unread records to retention",
+		"`streambus group describe GROUP` names the record, the member and the cause. If the wait is intended, set the group's `lag.objective.ms`", "GroupBehind"}
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
-		"Start the consumers, or delete an abandoned group and its offsets with `streambus group delete GROUP`", ""}
+		"Start the consumers. Only if they are retired, delete the group and its offsets with `streambus group delete GROUP`", ""}
 	groupOffsetsUnused = &Check{"group_offsets_unused", Info, "Groups have offsets of topics that they no longer read",
-		"If no consumer will return to the topic, run `streambus group delete-offsets GROUP --topic TOPIC`", ""}
+		"Restart the topic's consumer. Only if it is retired, run `streambus group delete-offsets GROUP --topic TOPIC`", ""}
 	upgradeUnfinished = &Check{"upgrade_unfinished", Info, "An upgrade is unfinished",
 		"Run the same release on all nodes, then raise the levels with `streambus feature upgrade`", ""}
 	singleReplica = &Check{"single_replica", Info, "Topics have a single replica",
@@ -201,11 +201,11 @@ var ClusterChecks = []*Check{
 	indexCorrupt, tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	filesCorrupt, filesSetAside,
-	transactionHanging, recordsPossiblyLost, clientLimitNear, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkCopyExpiring, linkGoingBack, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, clientLimitNear, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkCopyExpiring, linkGoingBack, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled, jobBehind,
 	notChecked,
-	syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, groupOffsetsUnused, upgradeUnfinished, identityRulesDiffer,
+	groupLagging, syncsSlow, syncsDominate, adaptiveInactive, scrubLate, recordsLost, icebergNotContinued, groupInactive, groupOffsetsUnused, upgradeUnfinished, identityRulesDiffer,
 	groupsUnknown, deletionsWait, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 

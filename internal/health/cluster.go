@@ -159,6 +159,7 @@ type NodeStatus struct {
 	CorruptIndexes      []string           `json:"corruptIndexes,omitempty"`   // log directories
 	LateScrubs          []string           `json:"lateScrubs,omitempty"`       // log directories
 	Groups              []GroupLag         `json:"groups,omitempty"`
+	GroupObjectives     bool               `json:"groupObjectives,omitempty"` // false for a release that judges Groups by other rules
 	Links               []Link             `json:"links,omitempty"`
 	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`
 	UnknownGroupUsers   []string           `json:"unknownGroupUsers,omitempty"` // principals that were denied only for their unknown groups

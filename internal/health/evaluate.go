@@ -46,6 +46,9 @@ func Evaluate(c *Cluster, o Options) *Report {
 
 	r := &Report{Status: Healthy, ClusterID: c.ID, Controller: c.Controller, CheckedAt: c.Now, Findings: fs.list(ClusterChecks), Nodes: c.countReplicas()}
 	r.Verifications = append([]Verification{fs.replicaVerification(c)}, ofStore...)
+	if o.Groups {
+		promoteGroups(r.Findings)
+	}
 	if len(r.Findings) > 0 && r.Findings[0].Severity != Info {
 		r.Status = string(r.Findings[0].Severity)
 	}

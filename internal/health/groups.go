@@ -3,21 +3,20 @@ package health
 import (
 	"slices"
 	"strings"
-	"time"
 )
 
-// GroupLag is a group with a diagnosis that health may report.
+// GroupLag is a group with a diagnosis that health may report. Release 0.9.0 reads the same JSON.
 type GroupLag struct {
-	Name    string        `json:"name"`
-	Members int           `json:"members"`
-	Records int64         `json:"records"`
-	Age     time.Duration `json:"age"` // of the oldest unread record
-
-	// Diagnosis is the state with its evidence, and names no topic. Releases before 0.9.0 omit it and the fields below.
-	Diagnosis string `json:"diagnosis,omitempty"`
-	Warning   bool   `json:"warning,omitempty"`
-	// Inactive is set for a group without consumers whose unread records are old, or near retention.
+	Name  string `json:"name"`
+	State string `json:"state,omitempty"`
+	// Diagnosis is the state with its evidence, which counts the records of Topics.
+	Diagnosis string   `json:"diagnosis,omitempty"`
+	Topics    []string `json:"topics,omitempty"`
+	Warning   bool     `json:"warning,omitempty"`
+	// Inactive is set for a group without consumers whose unread records are old.
 	Inactive bool `json:"inactive,omitempty"`
+	// Undecided is set for a group with an objective whose state is unknown.
+	Undecided bool `json:"undecided,omitempty"`
 	// Position describes the first affected partition, which belongs to Topic.
 	Position string `json:"position,omitempty"`
 	Topic    string `json:"topic,omitempty"`
@@ -26,26 +25,44 @@ type GroupLag struct {
 }
 
 func (fs *findings) checkGroups(n *NodeStatus) {
+	if !n.GroupObjectives {
+		if fs.options.Groups && n.Broker && n.State == NodeUp {
+			fs.add(notChecked, n.object(), "its groups, because it runs an older release")
+		}
+		return
+	}
 	hidden := func(topic string) bool { return !fs.visible(Object{Kind: KindTopic, Name: topic}) }
 	for _, g := range n.Groups {
-		group := Object{Kind: KindGroup, Name: g.Name}
+		group, detail := Object{Kind: KindGroup, Name: g.Name}, g.Diagnosis
+		if slices.ContainsFunc(g.Topics, hidden) {
+			detail = g.State
+		}
+		if g.Topic != "" && !hidden(g.Topic) {
+			detail += "; " + g.Position
+		}
 		switch {
-		case g.Diagnosis == "" && g.Age > MaxGroupLag: // all that a node of an older release knows
-			check := groupLagging
-			if g.Members == 0 {
-				check = groupInactive
-			}
-			fs.add(check, group, "lag %d, oldest unread record is %s old", g.Records, g.Age.Round(time.Second))
-		case g.Warning && g.Topic != "" && !hidden(g.Topic):
-			fs.add(groupLagging, group, "%s; %s", g.Diagnosis, g.Position)
 		case g.Warning:
-			fs.add(groupLagging, group, "%s", g.Diagnosis)
+			fs.add(groupLagging, group, "%s", detail)
 		case g.Inactive:
-			fs.add(groupInactive, group, "%s", g.Diagnosis)
+			fs.add(groupInactive, group, "%s", detail)
+		case g.Undecided && fs.options.Groups:
+			fs.add(notChecked, group, "%s", detail)
 		}
 		unused := strings.Join(slices.DeleteFunc(strings.Split(g.UnusedTopics, ","), hidden), ", ")
 		if unused != "" {
 			fs.add(groupOffsetsUnused, group, "%s", unused)
 		}
+	}
+}
+
+// promoteGroups makes the finding groupLagging a warning, and keeps the list sorted by severity.
+func promoteGroups(list []Finding) {
+	i := slices.IndexFunc(list, func(f Finding) bool { return f.Check == groupLagging.Name })
+	if i < 0 {
+		return
+	}
+	list[i].Severity = Warning
+	for ; i > 0 && list[i-1].Severity != Warning && list[i-1].Severity != Critical; i-- {
+		list[i-1], list[i] = list[i], list[i-1]
 	}
 }

@@ -10,6 +10,8 @@ import (
 // Request asks a broker for a Report, unless another response is selected.
 type Request struct {
 	Ignore []string `json:"ignore,omitempty"`
+	// Groups is Options.Groups. Release 0.9.0 always behaves so.
+	Groups bool `json:"groups,omitempty"`
 	// Restart selects the Restart of a node.
 	Restart *int32 `json:"restart,omitempty"`
 	// Local selects the broker's own NodeStatus. Only other nodes may ask for it.
@@ -96,6 +98,8 @@ func (o Object) String() string {
 // Options select what an evaluation reports.
 type Options struct {
 	Ignore []string // names of checks
+	// Groups lets the diagnoses of groups decide the status too. Otherwise they are only listed.
+	Groups bool
 	// MayDescribe reports whether the caller may see a topic (KindTopic) or a group (KindGroup). Nil allows all. Hidden objects still count, so
 	// every caller gets the same status.
 	MayDescribe func(kind Kind, name string) bool

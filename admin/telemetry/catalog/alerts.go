@@ -32,13 +32,11 @@ func hasFindings(check string) string {
 }
 
 // groupBehind is true for each topic in which a group with a warning lags, or for the group alone if there is none, as before its first commit.
-// The time lag alone decides for a group without members, and for one that an older release coordinates.
 func groupBehind() string {
 	group := clusterLabels + ", group"
 	lag := fmt.Sprintf("max by (%s, topic) (streambus_group_lag_seconds)", group)
 	warning := fmt.Sprintf(`max by (%s) (streambus_group_diagnosis{severity="warning"})`, group)
-	return fmt.Sprintf(`(%[1]s > 60 and on (%[3]s) %[2]s) or on (%[3]s) %[2]s or (%[1]s > %[4]v unless on (%[3]s) streambus_group_diagnosis{state!="no_members"})`,
-		lag, warning, group, health.MaxGroupLag.Seconds())
+	return fmt.Sprintf(`(%[1]s > 60 and on (%[3]s) %[2]s) or on (%[3]s) %[2]s`, lag, warning, group)
 }
 
 // Alerts are the shipped rules. `go test ./docs -update` lists them in docs/health.md.
@@ -115,5 +113,5 @@ var metricAlerts = []Alert{
 	{"MetadataLost", health.Warning, "rate(streambus_metadata_failed_batches_total[5m]) > 0", 5 * time.Minute,
 		"Topic, configuration or ISR changes are failing to commit. Check the voters' network and disks"},
 	{"GroupBehind", health.Warning, groupBehind(), 5 * time.Minute,
-		"A group is stuck, falling behind or rebalancing repeatedly, or its consumers are down. `streambus group describe` names the cause"},
+		"A group misses its objective, or retention removes its unread records. `streambus group describe` names the cause"},
 }

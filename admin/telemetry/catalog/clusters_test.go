@@ -105,12 +105,12 @@ func TestGroupAlertNamesTheTopic(t *testing.T) {
 		seconds         int
 		want            string
 	}{
-		"stuck":       {"stuck", "warning", 100, `,topic="orders"`},
-		"new":         {"stuck", "warning", 0, `,topic=""`},
-		"down":        {"no_members", "none", 700, `,topic="orders"`},
-		"old release": {"", "", 700, `,topic="orders"`},
-		"batch":       {"no_members", "none", 100, ""},
-		"backfill":    {"catching_up", "none", 700, ""},
+		"stuck":     {"stuck", "warning", 100, `,topic="orders"`},
+		"new":       {"stuck", "warning", 0, `,topic=""`},
+		"down":      {"no_members", "warning", 700, `,topic="orders"`},
+		"abandoned": {"no_members", "none", 700, ""},
+		"batch":     {"no_members", "none", 100, ""},
+		"backfill":  {"catching_up", "none", 700, ""},
 	} {
 		add("lag_seconds", fmt.Sprintf(`group=%q,topic="orders"`, group), c.seconds)
 		add("lag_seconds", fmt.Sprintf(`group=%q,topic="current"`, group), 3)

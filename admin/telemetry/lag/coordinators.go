@@ -8,12 +8,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// queryEachCoordinator is queryCoordinators for a node on which some coordinator is loading or does not respond. The others respond as
-// usual. That one accepts no commits either, so its groups keep their offsets from the last sample, and their lag continues to grow.
-func (s *Sampler) queryEachCoordinator(ctx context.Context) (overviews []any, retained []groups.GroupOverview) {
+// queryCoordinators returns the overviews of this node's groups. A coordinator that is loading or does not respond accepts no commits either,
+// so its groups are retained from the last sample, and their lag continues to grow.
+func (s *Sampler) queryCoordinators(ctx context.Context) (overviews []groups.GroupOverview, retained []*Group, complete bool) {
 	topic, ok := s.o.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
-		return nil, nil
+		return nil, nil, true
 	}
 	type response struct {
 		partition int32
@@ -33,33 +33,25 @@ func (s *Sampler) queryEachCoordinator(ctx context.Context) (overviews []any, re
 	for pending := len(unavailable); pending > 0; pending-- {
 		select {
 		case r := <-responses:
-			if r.err == nil {
-				overviews = append(overviews, r.overview)
+			overview, _ := r.overview.([]groups.GroupOverview)
+			overviews = append(overviews, overview...)
+			if r.err == nil || errors.Is(r.err, kafkaproto.ErrNotCoordinator) {
+				delete(unavailable, r.partition)
 			}
-			unavailable[r.partition] = r.err != nil && !errors.Is(r.err, kafkaproto.ErrNotCoordinator)
 		case <-timer.C():
 			pending = 0
 		case <-ctx.Done():
 			pending = 0
 		}
 	}
-	for _, g := range s.Last().Groups {
-		if unavailable[kafkaproto.CoordinatorPartition(g.Name, int32(len(topic.Partitions)))] {
-			retained = append(retained, overviewOf(&g))
+	if len(unavailable) == 0 {
+		return overviews, nil, true
+	}
+	last := s.Last().Groups
+	for i := range last {
+		if unavailable[kafkaproto.CoordinatorPartition(last[i].Name, int32(len(topic.Partitions)))] {
+			retained = append(retained, &last[i])
 		}
 	}
-	return overviews, retained
-}
-
-// overviewOf is the inverse of groupOf.
-func overviewOf(g *Group) groups.GroupOverview {
-	o := groups.GroupOverview{ListedGroup: groups.ListedGroup{Group: g.Name, Type: g.Type, State: g.State}, Members: g.Members}
-	for _, t := range g.Topics {
-		positions := groups.TopicPositions{Topic: t.Name}
-		for _, p := range t.Partitions {
-			positions.Partitions = append(positions.Partitions, groups.Position{Partition: p.ID, Offset: p.Committed, CommitTime: p.commitTime})
-		}
-		o.Topics = append(o.Topics, positions)
-	}
-	return o
+	return overviews, retained, false
 }

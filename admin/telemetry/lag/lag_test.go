@@ -1,144 +1,279 @@
 package lag
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/groups"
-	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/partition"
 )
 
-var now = time.UnixMilli(1_700_000_100_000)
-
-// leader is another node, which leads all partitions of the topic orders. Their ends are 100.
-type leader struct {
-	t         *testing.T
-	old       bool  // of a release that does not know the tagged field
-	err       error // of the connection
-	failed    int32 // a partition that returns an error; -1: none
-	requested string
+// running returns a world in which the group g has a member, and has read all of orders. Then a record per step arrives in each partition.
+func running(t *testing.T) (*world, *fakeGroup, *[2]fakeLog) {
+	w := newWorld(t)
+	g, orders := w.group("g", "orders"), w.logs["orders"]
+	g.join("orders", 0, 1)
+	w.run(step)
+	w.shows("current$")
+	orders[0].rate, orders[1].rate = 1, 1
+	return w, g, orders
 }
 
-func (l *leader) send(_ context.Context, node int32, r kmsg.Request) (kmsg.Response, error) {
-	req, resp := r.(*kmsg.ListOffsetsRequest), kmsg.NewPtrListOffsetsResponse()
-	if l.requested = ""; l.err != nil {
-		return nil, l.err
-	}
-	for _, t := range req.Topics {
-		out := kmsg.NewListOffsetsResponseTopic()
-		out.Topic = t.Topic
-		for _, p := range t.Partitions {
-			a := kmsg.NewListOffsetsResponseTopicPartition()
-			a.Partition, a.Offset = p.Partition, 100
-			if p.Partition == l.failed {
-				a.ErrorCode = kafkaproto.ErrNotLeaderOrFollower.Num
-			}
-			p.UnknownTags.Each(func(tag uint32, field []byte) {
-				if tag != kafkaproto.TagUnreadFrom {
-					return
-				}
-				requested := kafkaproto.Int64s(field)
-				l.requested += fmt.Sprintf("%d:%s/%d%v ", node, t.Topic, p.Partition, requested)
-				var result []byte
-				for i := 0; i < len(requested); i += 2 {
-					records, since := 100-requested[i], now.UnixMilli()-30_000
-					if requested[i+1] == 100 {
-						records, since = -1, -1
-					}
-					result = kafkaproto.AppendInt64s(result, records, since)
-				}
-				if !l.old {
-					a.UnknownTags.Set(kafkaproto.TagUnread, result)
-				}
-			})
-			out.Partitions = append(out.Partitions, a)
+func TestCrashLoopResetsNoWait(t *testing.T) {
+	w, g, orders := running(t)
+	for restart := range 50 {
+		g.join("orders", 0, 1)
+		w.run(10*time.Second, func() { w.commit(g, "orders", 0, orders[1].end) })
+		w.leave(g, diagnosis.Left)
+		w.run(10 * time.Second)
+		if restart > 3 && restart < 45 {
+			w.shows("rebalancing")
 		}
-		resp.Topics = append(resp.Topics, out)
 	}
-	return resp, nil
+	w.shows(`WARNING rebalancing: 202 unread records in 2 partitions, waiting for 16m35s, longer than the objective of 15m; 10s ago, client "app" on host left \| orders:0 at offset 0`)
+	g.join("orders", 0, 1)
+	w.run(step, func() { w.commit(g, "orders", orders[0].end, orders[1].end) })
+	w.shows("current$")
 }
 
-// cluster has the topic orders, whose partitions node 2 leads, and one without a leader.
-func cluster(t *testing.T) *controller.Image {
-	events := []controller.Event{&controller.TopicCreated{ID: kafkaproto.TopicID{1}, Name: "orders"}}
-	for i, of := range []int32{2, 2, controller.NoLeader} {
-		events = append(events, &controller.PartitionChanged{Topic: kafkaproto.TopicID{1}, Partition: controller.Partition{
-			ID: kafkaproto.PartitionID(i), Replicas: []int32{2}, ISR: []int32{2}, Leader: of,
-		}})
-	}
-	image, _, err := controller.NewImage().Replay(events)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return image
+func TestDefaultObjectiveNeedsCommitsAndAMemberSinceTheArrival(t *testing.T) {
+	w, g, orders := running(t)
+	w.leave(g, diagnosis.Left)
+	w.run(time.Hour)
+	w.shows("no members: 1440 unread records")
+	w.setObjective("g", 1_800_000)
+	w.run(step)
+	w.shows("WARNING no members: .* longer than the objective of 30m")
+
+	w, g, orders = running(t)
+	w.run(45 * time.Second)
+	w.leave(g, diagnosis.SessionTimeout)
+	w.run(15 * time.Minute)
+	w.shows("WARNING no members: .* stopped sending heartbeats")
+	w.setObjective("g", -1)
+	w.run(step)
+	w.shows("no members")
+
+	w, g, orders = running(t)
+	clear(g.offsets)
+	w.run(time.Hour)
+	w.shows("unknown: .*nothing is committed in 2 partitions")
+	w.run(step, func() { orders[0].fetch, orders[1].fetch = orders[0].end, orders[1].end })
+	w.shows("not committing")
+	w.setObjective("g", 60_000)
+	w.leave(g, diagnosis.Left)
+	w.run(step)
+	w.shows("WARNING no members")
 }
 
-func overview(group string, offsets ...int64) groups.GroupOverview {
-	g := groups.GroupOverview{ListedGroup: groups.ListedGroup{Group: group}, Members: 1}
-	positions := make([]groups.Position, len(offsets))
-	for i, o := range offsets {
-		positions[i] = groups.Position{Partition: kafkaproto.PartitionID(i), Offset: kafkaproto.Offset(o)}
-	}
-	g.Topics = []groups.TopicPositions{{Topic: "deleted", Partitions: positions}, {Topic: "orders", Partitions: positions}}
-	return g
+func TestPartitionsWithoutAMemberCount(t *testing.T) {
+	w := newWorld(t)
+	g, orders := w.group("g"), w.logs["orders"]
+	w.commit(g, "orders", 0)
+	g.join("orders", 0)
+	w.run(step)
+	orders[1].end = 3
+	w.run(16 * time.Minute)
+	w.shows(`WARNING stuck: 3 unread .*no member is assigned to 1 partition \| orders:1 at offset 0, no member$`)
+
+	w, g, orders = running(t)
+	w.commit(g, "refunds", 0, 0)
+	consume := func() { w.commit(g, "orders", orders[0].end, orders[1].end) }
+	w.run(step, consume)
+	w.shows("unused offsets$")
+	w.logs["refunds"][0].rate = 1
+	w.run(16*time.Minute, consume)
+	w.shows(`WARNING stuck: .* \| refunds:0 at offset 0, no member$`)
+	w.shows(`WARNING stuck$`, "refunds")
+	delete(g.offsets, "refunds")
+	w.run(step, consume)
+	w.shows("current$")
 }
 
-// show formats a sample: committed offset, lag in records and lag in seconds; ? if the leader did not respond.
-func show(s *Sample) string {
-	var out strings.Builder
-	for _, g := range s.Groups {
-		fmt.Fprintf(&out, "%s:", g.Name)
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				fmt.Fprintf(&out, " %s/%d=%d", t.Name, p.ID, p.Committed)
-				if p.Known() {
-					fmt.Fprintf(&out, "+%d(%v)", p.Records, p.Behind(now).Seconds())
-				} else {
-					out.WriteString("?")
-				}
-			}
-		}
-		out.WriteString("; ")
+func TestMissingTopicIsNamed(t *testing.T) {
+	w := newWorld(t)
+	w.group("g").join("odrers")
+	w.run(step)
+	w.shows("unknown: it subscribes to a topic that does not exist$")
+	w.shows("unknown$", "odrers")
+	if d := w.sampler.Last().Group("g").Report(&diagnosis.Request{}).Diagnosis; fmt.Sprint(d.MissingTopics) != "[odrers]" {
+		t.Errorf("got %+v", d)
 	}
-	return strings.TrimSuffix(out.String(), "; ")
 }
 
-func TestOneRequestPerLeaderCoversAllGroups(t *testing.T) {
-	image, l := cluster(t), &leader{t: t, failed: -1}
-	var coordinators []any
-	var coordinatorErr error
-	s := New(Options{
-		Clock: env.NewFakeClock(now), NodeID: 1, Image: func() *controller.Image { return image }, Ask: l.send,
-		Groups:    func(_ any, done func([]any, error)) { done(coordinators, coordinatorErr) },
-		Partition: func(kafkaproto.TopicPartition) (*partition.Partition, error) { return nil, errors.New("not here") },
+func TestTrendAndWaitOfASlowConsumer(t *testing.T) {
+	w, g, orders := running(t)
+	orders[0].rate, orders[1].rate = 10, 0
+	var offset, speed kafkaproto.Offset = 0, 5
+	consume := func() {
+		offset = min(offset+speed, orders[0].end)
+		w.commit(g, "orders", offset, 0)
+	}
+	w.run(time.Minute, consume)
+	w.shows("current$")
+	w.run(28*time.Minute, consume)
+	w.shows("falling behind: .* 2 arrive and 1 are consumed per second")
+	w.run(11*time.Minute, consume)
+	w.shows("WARNING falling behind")
+	if wait := w.sampler.Last().Group("g").Wait; wait > 20*time.Minute || wait < 17*time.Minute {
+		t.Errorf("a wait of 20 minutes is reported as %s", wait)
+	}
+	speed = 10
+	w.run(2*time.Minute, consume)
+	w.shows("WARNING behind")
+	speed = 30
+	w.run(5*time.Minute, consume)
+	w.shows("catching up: .* about 5m1s to go")
+	w.run(5*time.Minute, consume)
+	w.shows("current$")
+}
+
+func TestCommitsWithoutAMemberCountAsRunning(t *testing.T) {
+	w, g, orders := running(t)
+	w.run(step, func() {
+		w.commit(g, "orders", orders[0].end, orders[1].end)
+		w.leave(g, diagnosis.Left)
 	})
-	for i, step := range []struct {
-		do              func()
-		requested, want string
-	}{
-		{func() {
-			coordinators = []any{[]groups.GroupOverview{overview("b", 90, 100, 5)}, []groups.GroupOverview{overview("a", 70)}}
-		}, "2:orders/0[70 -1 90 -1] 2:orders/1[100 -1] ", "a: orders/0=70+30(30); b: orders/0=90+10(30) orders/1=100+0(30) orders/2=5?"},
-		{func() { coordinators[1] = []groups.GroupOverview{overview("a", 80)} }, // the others have not moved, and neither has the end
-			"2:orders/0[80 -1 90 100] 2:orders/1[100 100] ", "a: orders/0=80+20(30); b: orders/0=90+10(30) orders/1=100+0(30) orders/2=5?"},
-		{func() { l.failed = 0 }, "2:orders/0[80 100 90 100] 2:orders/1[100 100] ", "a: orders/0=80?; b: orders/0=90? orders/1=100+0(30) orders/2=5?"},
-		{func() { l.failed, l.old = -1, true }, "2:orders/0[80 -1 90 -1] 2:orders/1[100 100] ", "a: orders/0=80+20(0); b: orders/0=90+10(0) orders/1=100+0(0) orders/2=5?"},
-		{func() { l.err = errors.New("no connection") }, "", "a: orders/0=80?; b: orders/0=90? orders/1=100? orders/2=5?"},
-		{func() { coordinators, coordinatorErr = nil, errors.New("loading") }, "", "a: orders/0=80?; b: orders/0=90? orders/1=100? orders/2=5?"},
-	} {
-		step.do()
-		s.Take(t.Context())
-		if got := show(s.Last()); got != step.want || l.requested != step.requested {
-			t.Errorf("step %d: asked %q, want %q\ngot  %s\nwant %s", i, l.requested, step.requested, got, step.want)
-		}
+	w.run(time.Minute)
+	w.shows("no members")
+	w.run(step, func() { w.commit(g, "orders", orders[0].end, orders[1].end) })
+	w.shows("current$")
+	w.run(3 * time.Minute)
+	w.shows("behind")
+	w.run(13 * time.Minute)
+	w.shows("no members")
+}
+
+func TestRetentionWarnsUntilTheGroupMovesOn(t *testing.T) {
+	w, g, orders := running(t)
+	w.setObjective("g", -1)
+	w.run(2 * time.Minute)
+	w.shows("stuck")
+	orders[0].expiringBelow = 5
+	w.run(step)
+	w.shows("WARNING stuck: .*retention is about to remove unread records")
+	orders[0].start = 10
+	w.run(2 * step)
+	w.shows(`WARNING stuck: 44 unread .*; 10 offsets deleted unread \| orders:0 at offset 10,`)
+	w.lags("g", 54, 135*time.Second)
+	consume := func() { w.commit(g, "orders", orders[0].end, orders[1].end) }
+	w.run(step, consume)
+	w.shows("current: 10 offsets deleted unread$")
+	w.run(16*time.Minute, consume, func() { orders[0].start = orders[0].end })
+	w.shows("current$")
+
+	// The leader has deleted records whose commit the coordinator's overview has just missed.
+	orders[0].rate = 10
+	w.run(step, func() { orders[0].start = orders[0].end })
+	w.shows("current$")
+}
+
+func TestUnfinishedSearchIsUnknown(t *testing.T) {
+	w := newWorld(t)
+	w.group("g", "orders").join("orders", 0, 1)
+	w.logs["orders"][0] = fakeLog{end: 1300, abortedUpTo: 300}
+	for range 29 {
+		w.run(step)
+		w.shows("unknown: .*has not been found yet")
 	}
+	w.run(step)
+	w.shows(`stuck: 1000 unread .* \| orders:0 at offset 300,`)
+}
+
+func TestMovedCoordinatorReportsUnknownAndThenLowerBounds(t *testing.T) {
+	w, _, _ := running(t)
+	w.run(20 * time.Minute)
+	w.shows("WARNING stuck")
+	w.moveCoordinator()
+	for range 13 {
+		w.run(step)
+		w.shows("unknown: .* waiting for at least")
+	}
+	w.run(step)
+	w.shows("stuck: .* waiting for at least 1m5s")
+	w.run(14 * time.Minute)
+	w.shows("WARNING stuck")
+}
+
+func TestUnchangedOffsetCostsNoRead(t *testing.T) {
+	w := newWorld(t)
+	orders := w.logs["orders"]
+	orders[0] = fakeLog{end: 2 * maxLookups, rate: 1}
+	for i := range kafkaproto.Offset(maxLookups) {
+		w.commit(w.group(fmt.Sprint("abandoned-", i)), "orders", i)
+	}
+	g := w.group("g")
+	w.commit(g, "orders", maxLookups)
+	g.join("orders", 0)
+	w.run(step)
+	if w.reads >= maxLookups {
+		t.Errorf("one sample has caused %d reads", w.reads)
+	}
+	w.shows("unknown: [^;]* at least 0s \\|") // groups with members come first
+	w.run(time.Minute)
+	if w.reads != maxLookups+1 {
+		t.Errorf("%d offsets have caused %d reads", maxLookups+1, w.reads)
+	}
+	orders[0].start = 100
+	w.run(time.Minute)
+	if w.reads != maxLookups+2 {
+		t.Errorf("a new log start offset has caused %d reads", w.reads-maxLookups-1)
+	}
+}
+
+func TestOutagesKeepTheLagAndTheWarning(t *testing.T) {
+	w, _, _ := running(t)
+	other := w.group("h", "orders") // in the other partition of __consumer_offsets
+	w.run(16 * time.Minute)
+	w.leaderErr = errDown
+	w.run(time.Minute)
+	w.shows("WARNING unknown: .*the brokers of 2 partitions did not respond")
+	w.lags("g", 384, 17*time.Minute)
+
+	w.leaderErr, w.coordinatorErr = nil, kafkaproto.ErrCoordinatorLoadInProgress
+	w.run(time.Minute, func() { w.commit(other, "orders", 216, 216) })
+	w.shows("WARNING unknown: its coordinator is loading")
+	w.lags("g", 432, 18*time.Minute)
+	w.lags("h", 0, 0)
+
+	w.coordinatorErr = kafkaproto.ErrNotCoordinator
+	w.run(step)
+	if s := w.sampler.Last(); s.Incomplete || s.Group("g") != nil {
+		t.Errorf("after the move: %+v", s)
+	}
+}
+
+func TestLeaderOfAnEarlierReleaseGivesTheLagButNoDiagnosis(t *testing.T) {
+	w, g, orders := running(t)
+	w.oldLeader = true
+	w.run(20 * time.Minute)
+	w.shows("unknown: .*older release")
+	w.lags("g", 480, 20*time.Minute)
+	w.oldLeader = false
+	w.run(step)
+	w.shows("WARNING stuck")
+	w.oldLeader = true
+	w.run(step, func() { w.commit(g, "orders", orders[0].end, orders[1].end) })
+	w.shows("current$")
+}
+
+func TestTruncatedRecordsNoLongerWait(t *testing.T) {
+	w, _, orders := running(t)
+	w.run(20 * time.Minute)
+	*orders = [2]fakeLog{}
+	w.run(step)
+	w.shows("current$")
+	orders[0].rate = 1
+	w.run(2 * time.Minute)
+	w.shows("stuck: 24 unread records in 1 partition, waiting for 1m55s")
+}
+
+func TestPartitionsWithoutOffsetsAreLimitedByMemory(t *testing.T) {
+	w, g, _ := running(t)
+	w.sampler.o.MemoryBytes = bytesPerPartition
+	g.Subscribed = []string{"orders", "refunds"}
+	w.run(step)
+	w.shows("unknown: its coordinator has too many partitions")
+	w.lags("g", 2, step)
 }

@@ -1,109 +1,160 @@
 package lag
 
 import (
-	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/health/diagnosis"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
 
-// query is a lag lookup for one group and partition.
+// These limit the reads of a sample. The remaining lookups wait for a later one.
+const (
+	maxLookups = partition.MaxLookups
+	// maxOptionalLookups keeps the consumers of a large cluster from causing a read with each commit.
+	maxOptionalLookups = 1000
+)
+
+// query is the request to the leader of one partition, for all groups.
 type query struct {
-	topic  *controller.Topic
-	of     *Partition // receives the result
-	before *Partition // the result of the last sample, if the group has committed nothing since; else nil
-	client int64      // the key of the member's client if the partition has no committed offset or had lag, else 0
-	reuse  bool       // before is still valid if the end offset is unchanged
+	log *Log
+	// lookups has the groups' partitions by the offset to look up.
+	lookups map[kafkaproto.Offset][]*Partition
+	// clients are the keys of the members of watched.
+	clients []int64
+	watched []*Partition
+
+	offsets []kafkaproto.Offset // the keys of lookups, in the order of the request
 }
 
-// queries holds all lookups of a sample, by partition leader.
-type queries struct {
-	byLeader map[int32][]query
-	refresh  bool // see refreshInterval
+// queries has a query for each partition of the sample's topics.
+type queries map[kafkaproto.TopicID][]query
+
+type lookup struct {
+	query *query
+	of    *Partition
+	from  kafkaproto.Offset
 }
 
-func (q *queries) add(image *controller.Image, g *observed) {
-	for i := range g.Topics {
-		q.addTopic(image, g, &g.Topics[i], g.before.topic(g.Topics[i].Name))
-	}
-	for i := range g.others {
-		q.addTopic(image, g, &g.others[i], g.before.otherTopic(g.others[i].Name))
-	}
-}
-
-// addTopic adds the partitions of t. known is the same topic in the last sample, or nil.
-func (q *queries) addTopic(image *controller.Image, g *observed, t, known *Topic) {
-	topic, _ := image.Topic(t.Name)
-	for i := range t.Partitions {
-		p := &t.Partitions[i]
-		if p.positionUnknown {
-			continue
+// planQueries must run while the logs still have the values of the last sample.
+func planQueries(sample *Sample) queries {
+	all := make(queries, len(sample.logs))
+	for id, logs := range sample.logs {
+		all[id] = make([]query, len(logs))
+		for i := range logs {
+			all[id][i].log = &logs[i]
 		}
-		of := query{topic: topic, of: p}
-		if p.uncommitted {
-			p.Committed = kafkaproto.Offset(g.history.Start(t.Name, int32(p.ID)))
+	}
+	var ofMembers, ofOthers, optional []lookup
+	now := monotime.Of(sample.At)
+	for i := range sample.Groups {
+		g := &sample.Groups[i]
+		urgent := &ofOthers
+		if len(g.Members) > 0 {
+			urgent = &ofMembers
 		}
-		before := known.partition(p.ID)
-		reader := g.readers[topicPartition{t.Name, p.ID}]
-		if reader != nil && g.Type != shareType && (p.uncommitted || before == nil || before.Records > 0) {
-			of.client = reader.Key()
+		keys := make([]int64, len(g.Members))
+		for j := range keys {
+			keys[j] = g.Members[j].Key()
 		}
-		if before != nil && before.Committed <= p.Committed {
-			p.arrival = before.arrival
+		for j := range g.Topics {
+			t := &g.Topics[j]
+			ofTopic := all[t.ID]
+			for k := range t.Partitions {
+				p := &t.Partitions[k]
+				q := &ofTopic[p.ID]
+				switch from, isUrgent := p.Prepare(now, q.log, g.Objective); {
+				case isUrgent:
+					*urgent = append(*urgent, lookup{q, p, from})
+				case from >= 0:
+					optional = append(optional, lookup{q, p, from})
+				}
+				p.Fetch = kafkaproto.NoOffset
+				if p.Member != 0 && !g.Share && p.Committed < q.log.End && q.log.End > 0 {
+					q.clients = append(q.clients, keys[p.Member-1])
+					q.watched = append(q.watched, p)
+				}
+			}
 		}
-		if before != nil && before.Committed == p.Committed && (before.Known() || before.Stale) {
-			of.before = before
-			of.reuse = !q.refresh || before.Records == 0
-			// These stay if the leader does not respond, so that an outage does not resolve an alert.
-			p.Records = before.Records
-			p.Since = before.Since
-			p.Stale = true
+	}
+	addLookups(slices.Concat(ofMembers, ofOthers), maxLookups-maxOptionalLookups)
+	addLookups(optional, maxOptionalLookups)
+	return all
+}
+
+// addLookups adds up to limit reads. Groups at the same offset share one.
+func addLookups(lookups []lookup, limit int) {
+	for _, l := range lookups {
+		q := l.query
+		if q.lookups[l.from] == nil {
+			if limit == 0 {
+				continue
+			}
+			limit--
+			q.offsets = append(q.offsets, l.from)
 		}
-		leader := topic.Partitions[p.ID].Leader
-		q.byLeader[leader] = append(q.byLeader[leader], of)
+		if q.lookups == nil {
+			q.lookups = map[kafkaproto.Offset][]*Partition{}
+		}
+		q.lookups[l.from] = append(q.lookups[l.from], l.of)
 	}
 }
 
-// knownEnd returns the end offset from the previous result, or -1 if that cannot be reused.
-func (q *query) knownEnd() kafkaproto.Offset {
-	if !q.reuse {
-		return kafkaproto.NoOffset
+// apply stores a leader's response. described is false if it has only the lookups.
+func (q *query) apply(now monotime.Instant, end kafkaproto.Offset, b *partition.Unread, described bool) {
+	q.log.Observe(now, end)
+	q.log.Described = described
+	if described {
+		q.log.UnreadBounds = b.Bounds
+		for i, p := range q.watched {
+			p.Fetch = b.Fetches[i]
+		}
 	}
-	return q.before.End
+	for i, found := range b.Lookups {
+		for _, p := range q.lookups[q.offsets[i]] {
+			p.SetLookup(q.log, found)
+		}
+	}
 }
 
-// setResult stores the end offset and the lag up to it. log is not known if the leader runs an earlier release.
-func (q *query) setResult(end kafkaproto.Offset, u partition.Unread, log diagnosis.Log) {
-	if u.Records > 0 && u.Since == kafkaproto.NoTimestamp && q.before != nil && (!log.Known || log.Next < int64(end)) {
-		u.Since = q.before.Since // the first unread record is the same, but has become unreadable
+// queryLeaders sends one request to each other leader, and meanwhile reads the partitions that this node leads.
+func (s *Sampler) queryLeaders(ctx context.Context, image *controller.Image, all queries, now monotime.Instant) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	requests := map[int32]*kmsg.ListOffsetsRequest{}
+	var local []kafkaproto.TopicPartition
+	for id, ofTopic := range all {
+		topic, _ := image.TopicByID(id)
+		for _, p := range topic.Partitions {
+			q := &ofTopic[p.ID]
+			q.log.Responded = false
+			q.log.Described = false
+			switch p.Leader {
+			case controller.NoLeader:
+			case s.o.NodeID:
+				local = append(local, kafkaproto.TopicPartition{Topic: id, Partition: p.ID})
+			default:
+				requests[p.Leader] = q.addTo(requests[p.Leader], topic.Name, p.ID)
+			}
+		}
 	}
-	if !log.Known && u.Records == 0 {
-		log = diagnosis.Log{Start: int64(min(q.of.Committed, end)), Next: int64(end), Stable: int64(end), Known: true}
+	var wg sync.WaitGroup
+	for node, req := range requests {
+		wg.Go(func() {
+			reply, _ := s.o.Ask(ctx, node, req) // without a response, the ends stay unknown until the next sample
+			if resp, ok := reply.(*kmsg.ListOffsetsResponse); ok && resp != nil {
+				all.applyResponse(image, node, resp, now)
+			}
+		})
 	}
-	p := q.of
-	p.End = end
-	p.Records = u.Records
-	p.Since = u.Since
-	p.Stale = false
-	p.log = log
-}
-
-// reusePrevious copies the previous result, because the end offset is unchanged.
-func (q *query) reusePrevious() {
-	q.setResult(q.before.End, partition.Unread{Records: q.before.Records, Since: q.before.Since}, q.before.log)
-}
-
-// queryLocal reads the partitions that this node leads.
-func (s *Sampler) queryLocal(all []query) {
-	for i := range all {
-		q := &all[i]
-		p, err := s.o.Partition(kafkaproto.TopicPartition{Topic: q.topic.ID, Partition: q.of.ID})
+	deadline := s.o.Clock.Now().Add(partition.LookupTimeout)
+	for _, id := range local {
+		p, err := s.o.Partition(id)
 		if err != nil {
 			continue
 		}
@@ -111,113 +162,70 @@ func (s *Sampler) queryLocal(all []query) {
 		if err != nil {
 			continue
 		}
-		if end.Offset == q.knownEnd() {
-			q.reusePrevious()
-		} else {
-			u, log := p.FindBacklog(q.of.Committed, end.Offset)
-			q.setResult(end.Offset, u, log)
-		}
-		q.of.log.FromStart = p.StartsAtEarliest(q.client)
-		q.of.log.Fetch = p.LastFetch(q.client)
+		q := &all[id.Topic][id.Partition]
+		q.apply(now, end.Offset, p.DescribeUnread(end.Offset, q.offsets, q.clients, deadline), true)
 	}
+	wg.Wait()
 }
 
-// queryRemote queries all partitions led by another node in one request. The end offset of a partition without a result stays unknown until
-// the next sample.
-func (s *Sampler) queryRemote(ctx context.Context, node int32, all []query) {
-	slices.SortStableFunc(all, func(a, b query) int {
-		return cmp.Or(cmp.Compare(a.topic.Name, b.topic.Name), cmp.Compare(a.of.ID, b.of.ID))
-	})
-	reply, err := s.o.Ask(ctx, node, listRequest(all))
-	if err != nil {
-		return
+// addTo adds the query to a request, which may be nil.
+func (q *query) addTo(req *kmsg.ListOffsetsRequest, topic string, id kafkaproto.PartitionID) *kmsg.ListOffsetsRequest {
+	if req == nil {
+		req = kmsg.NewPtrListOffsetsRequest()
+		req.ReplicaID = -1
 	}
-	resp, ok := reply.(*kmsg.ListOffsetsResponse)
-	if !ok {
-		return
+	if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic})
 	}
-	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		for j := range t.Partitions {
-			all = applyResponse(t.Topic, &t.Partitions[j], all)
-		}
+	p := kmsg.ListOffsetsRequestTopicPartition{Partition: int32(id), Timestamp: partition.LatestTimestamp, CurrentLeaderEpoch: int32(kafkaproto.NoLeaderEpoch)}
+	var pairs []byte
+	for _, from := range q.offsets {
+		pairs = kafkaproto.AppendInt64s(pairs, int64(from), -1)
 	}
-}
-
-// listRequest builds a request for the partitions' end offsets and unread records. Several groups may query the same partition.
-func listRequest(all []query) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	for len(all) > 0 {
-		n := samePartition(all)
-		if len(req.Topics) == 0 || req.Topics[len(req.Topics)-1].Topic != all[0].topic.Name {
-			t := kmsg.NewListOffsetsRequestTopic()
-			t.Topic = all[0].topic.Name
-			req.Topics = append(req.Topics, t)
-		}
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(all[0].of.ID), partition.LatestTimestamp, int32(kafkaproto.NoLeaderEpoch)
-		field, clients := make([]byte, 0, 16*n), make([]byte, 0, 8*n)
-		for i := range all[:n] {
-			field = kafkaproto.AppendInt64s(field, int64(all[i].of.Committed), int64(all[i].knownEnd()))
-			clients = kafkaproto.AppendInt64s(clients, all[i].client)
-		}
-		p.UnknownTags.Set(kafkaproto.TagUnreadFrom, field)
-		p.UnknownTags.Set(kafkaproto.TagBacklog, clients)
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, p)
-		all = all[n:]
-	}
+	p.UnknownTags.Set(kafkaproto.TagUnreadFrom, pairs)
+	p.UnknownTags.Set(kafkaproto.TagBacklog, kafkaproto.AppendInt64s(nil, q.clients...))
+	t := &req.Topics[len(req.Topics)-1]
+	t.Partitions = append(t.Partitions, p)
 	return req
 }
 
-// samePartition returns the number of leading queries that are for the same partition.
-func samePartition(all []query) int {
-	n := 1
-	for n < len(all) && all[n].topic == all[0].topic && all[n].of.ID == all[0].of.ID {
-		n++
+func (all queries) applyResponse(image *controller.Image, node int32, resp *kmsg.ListOffsetsResponse, now monotime.Instant) {
+	for _, t := range resp.Topics {
+		topic, ok := image.Topic(t.Topic)
+		if !ok {
+			continue
+		}
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if p.ErrorCode == 0 && p.Partition >= 0 && int(p.Partition) < len(all[topic.ID]) && topic.Partitions[p.Partition].Leader == node {
+				all[topic.ID][p.Partition].applyPartition(p, now)
+			}
+		}
 	}
-	return n
 }
 
-// applyResponse stores the results for one partition, and returns the remaining queries. The response is in request order.
-func applyResponse(topic string, p *kmsg.ListOffsetsResponseTopicPartition, all []query) []query {
-	for len(all) > 0 && (all[0].topic.Name != topic || int32(all[0].of.ID) != p.Partition) {
-		all = all[1:]
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	n := samePartition(all)
-	if p.ErrorCode != 0 {
-		return all[n:]
-	}
-	var unread, logs []int64
+func (q *query) applyPartition(p *kmsg.ListOffsetsResponseTopicPartition, now monotime.Instant) {
+	end := kafkaproto.Offset(p.Offset)
+	b := partition.Unread{Lookups: make([]partition.Lookup, len(q.offsets)), Fetches: make([]kafkaproto.Offset, len(q.clients))}
+	var described bool
+	var unread []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
 		switch tag {
+		case kafkaproto.TagBacklog:
+			described = b.Decode(value)
 		case kafkaproto.TagUnread:
 			unread = kafkaproto.Int64s(value)
-		case kafkaproto.TagBacklog:
-			logs = kafkaproto.Int64s(value)
 		}
 	})
-	for i := range all[:n] {
-		q, end := &all[i], kafkaproto.Offset(p.Offset)
-		var log diagnosis.Log
-		if len(logs) == n*diagnosis.LogInts {
-			log = diagnosis.LogOf(logs[i*diagnosis.LogInts:])
+	if !described { // an earlier release, which gives the lag, but not enough for a diagnosis
+		b.Lookups = b.Lookups[:min(len(unread)/2, len(q.offsets))]
+		for i := range b.Lookups {
+			b.Lookups[i] = partition.Lookup{Records: unread[2*i], Since: kafkaproto.Timestamp(unread[2*i+1]), Next: q.offsets[i], Search: partition.SearchProvisional}
+			if unread[2*i] == 0 {
+				b.Lookups[i].Next = max(end, q.offsets[i])
+				b.Lookups[i].Search = partition.SearchPending
+			}
 		}
-		switch {
-		case len(unread) != 2*n: // a node of an earlier release
-			q.before = nil // it has no timestamps, so an earlier one would never be corrected
-			q.setResult(end, partition.Unread{Records: max(int64(end-q.of.Committed), 0), Since: kafkaproto.NoTimestamp}, log)
-		case unread[2*i] >= 0:
-			q.setResult(end, partition.Unread{Records: unread[2*i], Since: kafkaproto.Timestamp(unread[2*i+1])}, log)
-		case q.before != nil:
-			q.reusePrevious()
-		}
-		q.of.log.FromStart = log.FromStart
-		q.of.log.Fetch = log.Fetch
 	}
-	return all[n:]
+	q.apply(now, end, &b, described)
 }

@@ -38,7 +38,6 @@ func (s *Sampler) Run(ctx context.Context, interval time.Duration, sampled func(
 		case <-timer.C():
 			take()
 			sampled()
-			s.sendMemos(ctx)
 			timer.Reset(interval)
 		}
 	}

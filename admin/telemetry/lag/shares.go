@@ -2,37 +2,37 @@ package lag
 
 import (
 	"context"
+	"time"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/coordinator/shares"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
-const shareType = "share"
+const (
+	// maxShareRequests limits the concurrent requests to share coordinators.
+	maxShareRequests = 32
+	// shareRefreshInterval is how long the start offset of a share partition is reused if it has no member or nothing to deliver.
+	shareRefreshInterval = 30 * time.Second
+)
 
-// maxShareRequests limits the concurrent requests to share coordinators.
-const maxShareRequests = 32
+type shareQuery struct {
+	key   shares.Key
+	group *Group
+	of    *Partition
+}
 
-// queryShares fills in the start offsets of share partitions. A partition keeps its last one if its coordinator does not respond, and also,
-// between refreshes, if it has had no member or nothing to deliver.
-func (s *Sampler) queryShares(ctx context.Context, image *controller.Image, all []observed, refresh bool) {
-	if s.o.Shares == nil {
-		return
+// queryShares fills in the start offsets of share partitions. A partition keeps its last one if its coordinator does not respond.
+func (s *Sampler) queryShares(ctx context.Context, sample *Sample) {
+	refresh := sample.At.Sub(s.sharesRefreshedAt) >= shareRefreshInterval
+	if refresh {
+		s.sharesRefreshedAt = sample.At
 	}
-	var wanted []shareQuery
-	for i := range all {
-		g := &all[i]
-		if g.Type != shareType {
-			continue
-		}
-		for j := range g.others {
-			wanted = g.addShareQueries(wanted, image, &g.others[j], refresh)
-		}
-	}
-	if len(wanted) == 0 {
+	wanted := shareQueries(sample, refresh)
+	if len(wanted) == 0 || s.o.Shares == nil {
 		return
 	}
 	type response struct {
-		of      *Partition
+		shareQuery
 		summary any
 		err     error
 	}
@@ -43,15 +43,13 @@ func (s *Sampler) queryShares(ctx context.Context, image *controller.Image, all 
 		for ; pending < maxShareRequests && len(wanted) > 0; pending++ {
 			q := wanted[0]
 			wanted = wanted[1:]
-			s.o.Shares(q.key, shares.Summarize{Key: q.key}, func(summary any, err error) { responses <- response{q.of, summary, err} })
+			s.o.Shares(q.key, shares.Summarize{Key: q.key}, func(summary any, err error) { responses <- response{q, summary, err} })
 		}
 		select {
 		case r := <-responses:
 			if summary, ok := r.summary.(shares.Summary); ok && r.err == nil {
-				r.of.Committed = summary.Start
-				r.of.uncommitted = summary.Start < 0
-				r.of.completed = max(summary.CompleteCount, 0)
-				r.of.positionUnknown = false
+				r.group.Progress += r.of.Commit(sample.At, summary.Start, max(summary.CompleteCount, 0), kafkaproto.Timestamp(sample.At.UnixMilli()))
+				r.of.Unconfirmed = false
 			}
 		case <-timer.C():
 			return
@@ -61,25 +59,20 @@ func (s *Sampler) queryShares(ctx context.Context, image *controller.Image, all 
 	}
 }
 
-type shareQuery struct {
-	key shares.Key
-	of  *Partition
-}
-
-func (g *observed) addShareQueries(wanted []shareQuery, image *controller.Image, t *Topic, refresh bool) []shareQuery {
-	topic, _ := image.Topic(t.Name)
-	known := g.before.otherTopic(t.Name)
-	for i := range t.Partitions {
-		p := &t.Partitions[i]
-		before := known.partition(p.ID)
-		if before != nil {
-			p.Committed = before.Committed
-			p.uncommitted = before.uncommitted
-			p.completed = before.completed
+func shareQueries(sample *Sample, refresh bool) (wanted []shareQuery) {
+	for i := range sample.Groups {
+		g := &sample.Groups[i]
+		if !g.Share {
+			continue
 		}
-		p.positionUnknown = before == nil || before.positionUnknown || before.uncommitted || refresh || (g.Members > 0 && before.Records > 0)
-		if p.positionUnknown {
-			wanted = append(wanted, shareQuery{shares.Key{Group: g.Name, Topic: topic.ID, Partition: int32(p.ID)}, p})
+		for _, t := range g.Topics {
+			for j := range t.Partitions {
+				p := &t.Partitions[j]
+				p.Unconfirmed = p.Unconfirmed || p.Committed < 0 || refresh || (len(g.Members) > 0 && p.Records > 0)
+				if p.Unconfirmed {
+					wanted = append(wanted, shareQuery{shares.Key{Group: g.Name, Topic: t.ID, Partition: int32(p.ID)}, g, p})
+				}
+			}
 		}
 	}
 	return wanted

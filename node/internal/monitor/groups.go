@@ -17,11 +17,11 @@ func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
 	if sample.Incomplete {
 		status.Unchecked = append(status.Unchecked, "group lag: a group coordinator is loading or does not respond")
 	}
+	status.GroupObjectives = true
 	unknown := 0
 	for i := range sample.Groups {
 		g := &sample.Groups[i]
-		group := groupStatus(g, sample.At)
-		if group.Warning || group.Inactive || group.UnusedTopics != "" {
+		if group, ok := groupStatus(g, sample.At); ok {
 			status.Groups = append(status.Groups, group)
 		}
 		for _, t := range g.Topics {
@@ -35,23 +35,22 @@ func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
 	if unknown > 0 {
 		status.Unchecked = append(status.Unchecked, fmt.Sprintf("group lag: no end offset for %d partitions", unknown))
 	}
-	if sample.Skipped > 0 {
-		status.Unchecked = append(status.Unchecked, fmt.Sprintf("group lag: too many partitions to diagnose %d groups with members; raise node.memory.bytes", sample.Skipped))
-	}
 }
 
-func groupStatus(g *lag.Group, now time.Time) health.GroupLag {
-	d := g.Diagnosis
-	group := health.GroupLag{Name: g.Name, Members: g.Members, Diagnosis: d.Headline(), Warning: d.Warning, UnusedTopics: strings.Join(d.UnusedTopics, ",")}
-	for i := range g.Topics {
-		records, age, _, _ := g.Topics[i].Sum(now)
-		group.Records += records
-		group.Age = max(group.Age, age)
+func groupStatus(g *lag.Group, now time.Time) (group health.GroupLag, notable bool) {
+	r := g.Report(&diagnosis.Request{})
+	d := r.Diagnosis
+	group = health.GroupLag{
+		Name: g.Name, State: d.State.Label(), Diagnosis: d.Headline(), Topics: r.Topics, Warning: d.Warning,
+		Undecided: d.State == diagnosis.Unknown && g.HasObjective(), UnusedTopics: strings.Join(d.UnusedTopics, ","),
 	}
-	group.Inactive = d.State == diagnosis.NoMembers && (group.Age > health.MaxGroupLag || d.RetentionNear)
+	for i := range g.Topics {
+		_, age, _, _ := g.Topics[i].Sum(now)
+		group.Inactive = group.Inactive || (d.State == diagnosis.NoMembers && age > health.MaxGroupLag)
+	}
 	if len(d.Partitions) > 0 {
 		group.Position = d.Partitions[0].String()
 		group.Topic = d.Partitions[0].Topic
 	}
-	return group
+	return group, group.Warning || group.Inactive || group.Undecided || group.UnusedTopics != ""
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/objstore"
@@ -52,7 +53,7 @@ func (s *slowJob) expect(when string, records, within int, behind bool) {
 	for step := range 3 * (within + 3) {
 		s.produce(records)
 		time.Sleep(20 * time.Second)
-		report, err := cli.CheckHealth(s.t.Context(), s.cluster.target(), nil)
+		report, err := cli.CheckHealth(s.t.Context(), s.cluster.target(), health.Options{})
 		check(s.t, err)
 		findings := fmt.Sprint(report.Findings)
 		found := strings.Contains(findings, fmt.Sprintf("the job %s falls behind", s.job)) && strings.Contains(findings, s.remedy)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -149,7 +150,7 @@ func (r *run) awaitHealth(when string, accept func(*cli.HealthReport) bool) {
 			w.produce(r.t.Context(), w.client, topic)
 		}
 		w.produce(r.t.Context(), w.source, mirrorTopic)
-		report, err := cli.CheckHealth(r.t.Context(), r.cluster.target(), nil)
+		report, err := cli.CheckHealth(r.t.Context(), r.cluster.target(), health.Options{})
 		check(r.t, err)
 		if accept(report) {
 			r.t.Logf("%s: %v", when, time.Since(began).Round(time.Minute))

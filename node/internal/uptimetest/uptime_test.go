@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/objstore"
@@ -162,7 +163,7 @@ func (r *run) window() (peak, heap usage) {
 }
 
 func (r *run) checkHealthy() {
-	report, err := cli.CheckHealth(r.t.Context(), r.cluster.target(), nil)
+	report, err := cli.CheckHealth(r.t.Context(), r.cluster.target(), health.Options{})
 	check(r.t, err)
 	if !report.Healthy {
 		r.t.Errorf("cycle %d: the cluster is not healthy: %+v", r.workload.cycles, report.Findings)

@@ -295,9 +295,9 @@ func (x *Group) GetDiagnosis() *GroupDiagnosis {
 // GroupDiagnosis says whether and why a group is behind.
 type GroupDiagnosis struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// current, catching_up, behind, falling_behind, stuck, rebalancing, no_members, unused_offsets or unknown.
+	// current, catching_up, behind, falling_behind, not_committing, stuck, rebalancing, no_members, unused_offsets or unknown.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// The group needs action.
+	// The group misses its objective, or retention is about to remove its unread records or has done so.
 	Warning bool `protobuf:"varint,2,opt,name=warning,proto3" json:"warning,omitempty"`
 	// The evidence, for people. Its wording may change.
 	Summary *string `protobuf:"bytes,3,opt,name=summary,proto3,oneof" json:"summary,omitempty"`
@@ -305,10 +305,18 @@ type GroupDiagnosis struct {
 	CatchUpSeconds *int64 `protobuf:"varint,4,opt,name=catch_up_seconds,json=catchUpSeconds,proto3,oneof" json:"catch_up_seconds,omitempty"`
 	// Retention is about to remove unread records.
 	RetentionNear *bool `protobuf:"varint,5,opt,name=retention_near,json=retentionNear,proto3,oneof" json:"retention_near,omitempty"`
-	// Up to 10 partitions that make no progress, or else the one that is furthest behind.
+	// Up to 10 partitions that are not current: first those with a warning, and then by their wait.
 	Partitions []*UnreadPosition `protobuf:"bytes,6,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Up to 10 topics that have committed offsets, but no subscriber.
-	UnusedTopics  []string `protobuf:"bytes,7,rep,name=unused_topics,json=unusedTopics,proto3" json:"unused_topics,omitempty"`
+	// Up to 10 topics that have committed offsets, but neither a subscriber nor unread records.
+	UnusedTopics []string `protobuf:"bytes,7,rep,name=unused_topics,json=unusedTopics,proto3" json:"unused_topics,omitempty"`
+	// Up to 10 topics that have a subscriber, but do not exist.
+	MissingTopics []string `protobuf:"bytes,8,rep,name=missing_topics,json=missingTopics,proto3" json:"missing_topics,omitempty"`
+	// The longest time that a record may wait. Not set: no objective applies to the group.
+	ObjectiveMs *int64 `protobuf:"varint,9,opt,name=objective_ms,json=objectiveMs,proto3,oneof" json:"objective_ms,omitempty"`
+	// The last three, the latest first.
+	Departures []*MemberDeparture `protobuf:"bytes,10,rep,name=departures,proto3" json:"departures,omitempty"`
+	// Every partition that the group subscribes to, is assigned or has committed. Only DescribeGroups returns them.
+	AllPartitions []*UnreadPosition `protobuf:"bytes,11,rep,name=all_partitions,json=allPartitions,proto3" json:"all_partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -392,24 +400,146 @@ func (x *GroupDiagnosis) GetUnusedTopics() []string {
 	return nil
 }
 
+func (x *GroupDiagnosis) GetMissingTopics() []string {
+	if x != nil {
+		return x.MissingTopics
+	}
+	return nil
+}
+
+func (x *GroupDiagnosis) GetObjectiveMs() int64 {
+	if x != nil && x.ObjectiveMs != nil {
+		return *x.ObjectiveMs
+	}
+	return 0
+}
+
+func (x *GroupDiagnosis) GetDepartures() []*MemberDeparture {
+	if x != nil {
+		return x.Departures
+	}
+	return nil
+}
+
+func (x *GroupDiagnosis) GetAllPartitions() []*UnreadPosition {
+	if x != nil {
+		return x.AllPartitions
+	}
+	return nil
+}
+
+// MemberDeparture describes a member that has left its group, or was removed.
+type MemberDeparture struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	ClientId string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Host     string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// left, replaced, session_timeout or rebalance_timeout.
+	Cause string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The reason that the client has sent.
+	Reason        *string `protobuf:"bytes,4,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	AgeSeconds    int64   `protobuf:"varint,5,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberDeparture) Reset() {
+	*x = MemberDeparture{}
+	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberDeparture) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberDeparture) ProtoMessage() {}
+
+func (x *MemberDeparture) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberDeparture.ProtoReflect.Descriptor instead.
+func (*MemberDeparture) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *MemberDeparture) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *MemberDeparture) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *MemberDeparture) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *MemberDeparture) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *MemberDeparture) GetAgeSeconds() int64 {
+	if x != nil {
+		return x.AgeSeconds
+	}
+	return 0
+}
+
 // UnreadPosition is the first unread record of a partition, and the member that should read it.
 type UnreadPosition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offset    int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	// -1: unknown.
+	Offset int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Unread records from there on.
 	Records  int64   `protobuf:"varint,4,opt,name=records,proto3" json:"records,omitempty"`
 	ClientId *string `protobuf:"bytes,5,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
 	// Not set: the partition has no member.
-	Host          *string `protobuf:"bytes,6,opt,name=host,proto3,oneof" json:"host,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Host *string `protobuf:"bytes,6,opt,name=host,proto3,oneof" json:"host,omitempty"`
+	// current, behind, not_committing, stuck or unknown.
+	State string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
+	// How long the record has waited at least, by the broker's clock. Not set: no record is known to wait.
+	WaitSeconds *int64 `protobuf:"varint,8,opt,name=wait_seconds,json=waitSeconds,proto3,oneof" json:"wait_seconds,omitempty"`
+	// The time since the committed offset has moved. Not set: nothing is committed.
+	CommitAgeSeconds *int64 `protobuf:"varint,9,opt,name=commit_age_seconds,json=commitAgeSeconds,proto3,oneof" json:"commit_age_seconds,omitempty"`
+	// Where the member has fetched from the leader in the last 30 seconds. It is recorded only while records wait.
+	FetchOffset *int64 `protobuf:"varint,10,opt,name=fetch_offset,json=fetchOffset,proto3,oneof" json:"fetch_offset,omitempty"`
+	// Offsets after the committed one that were deleted.
+	DeletedOffsets *int64 `protobuf:"varint,11,opt,name=deleted_offsets,json=deletedOffsets,proto3,oneof" json:"deleted_offsets,omitempty"`
+	// The producer whose open transaction withholds the record from read_committed consumers.
+	ProducerId *int64 `protobuf:"varint,12,opt,name=producer_id,json=producerId,proto3,oneof" json:"producer_id,omitempty"`
+	// Of that producer, if the caller may describe it.
+	TransactionalId *string `protobuf:"bytes,13,opt,name=transactional_id,json=transactionalId,proto3,oneof" json:"transactional_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *UnreadPosition) Reset() {
 	*x = UnreadPosition{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	mi := &file_streambus_v1_groups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +551,7 @@ func (x *UnreadPosition) String() string {
 func (*UnreadPosition) ProtoMessage() {}
 
 func (x *UnreadPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[4]
+	mi := &file_streambus_v1_groups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +564,7 @@ func (x *UnreadPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnreadPosition.ProtoReflect.Descriptor instead.
 func (*UnreadPosition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UnreadPosition) GetTopic() string {
@@ -479,6 +609,55 @@ func (x *UnreadPosition) GetHost() string {
 	return ""
 }
 
+func (x *UnreadPosition) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *UnreadPosition) GetWaitSeconds() int64 {
+	if x != nil && x.WaitSeconds != nil {
+		return *x.WaitSeconds
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetCommitAgeSeconds() int64 {
+	if x != nil && x.CommitAgeSeconds != nil {
+		return *x.CommitAgeSeconds
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetFetchOffset() int64 {
+	if x != nil && x.FetchOffset != nil {
+		return *x.FetchOffset
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetDeletedOffsets() int64 {
+	if x != nil && x.DeletedOffsets != nil {
+		return *x.DeletedOffsets
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetProducerId() int64 {
+	if x != nil && x.ProducerId != nil {
+		return *x.ProducerId
+	}
+	return 0
+}
+
+func (x *UnreadPosition) GetTransactionalId() string {
+	if x != nil && x.TransactionalId != nil {
+		return *x.TransactionalId
+	}
+	return ""
+}
+
 type DescribeGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 1,000.
@@ -493,7 +672,7 @@ type DescribeGroupsRequest struct {
 
 func (x *DescribeGroupsRequest) Reset() {
 	*x = DescribeGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[5]
+	mi := &file_streambus_v1_groups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +684,7 @@ func (x *DescribeGroupsRequest) String() string {
 func (*DescribeGroupsRequest) ProtoMessage() {}
 
 func (x *DescribeGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[5]
+	mi := &file_streambus_v1_groups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +697,7 @@ func (x *DescribeGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeGroupsRequest) GetGroups() []string {
@@ -552,7 +731,7 @@ type DescribeGroupsResponse struct {
 
 func (x *DescribeGroupsResponse) Reset() {
 	*x = DescribeGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[6]
+	mi := &file_streambus_v1_groups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +743,7 @@ func (x *DescribeGroupsResponse) String() string {
 func (*DescribeGroupsResponse) ProtoMessage() {}
 
 func (x *DescribeGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[6]
+	mi := &file_streambus_v1_groups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +756,7 @@ func (x *DescribeGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribeGroupsResponse) GetGroups() []*GroupDescription {
@@ -620,7 +799,7 @@ type GroupDescription struct {
 
 func (x *GroupDescription) Reset() {
 	*x = GroupDescription{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[7]
+	mi := &file_streambus_v1_groups_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +811,7 @@ func (x *GroupDescription) String() string {
 func (*GroupDescription) ProtoMessage() {}
 
 func (x *GroupDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[7]
+	mi := &file_streambus_v1_groups_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +824,7 @@ func (x *GroupDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupDescription.ProtoReflect.Descriptor instead.
 func (*GroupDescription) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupDescription) GetGroup() string {
@@ -750,7 +929,7 @@ type GroupCoordinator struct {
 
 func (x *GroupCoordinator) Reset() {
 	*x = GroupCoordinator{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[8]
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +941,7 @@ func (x *GroupCoordinator) String() string {
 func (*GroupCoordinator) ProtoMessage() {}
 
 func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[8]
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +954,7 @@ func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCoordinator.ProtoReflect.Descriptor instead.
 func (*GroupCoordinator) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupCoordinator) GetId() int32 {
@@ -817,7 +996,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +1008,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +1021,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupMember) GetMemberId() string {
@@ -906,7 +1085,7 @@ type GroupTasks struct {
 
 func (x *GroupTasks) Reset() {
 	*x = GroupTasks{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1097,7 @@ func (x *GroupTasks) String() string {
 func (*GroupTasks) ProtoMessage() {}
 
 func (x *GroupTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1110,7 @@ func (x *GroupTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupTasks.ProtoReflect.Descriptor instead.
 func (*GroupTasks) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GroupTasks) GetActive() []string {
@@ -958,7 +1137,7 @@ type PartitionList struct {
 
 func (x *PartitionList) Reset() {
 	*x = PartitionList{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1149,7 @@ func (x *PartitionList) String() string {
 func (*PartitionList) ProtoMessage() {}
 
 func (x *PartitionList) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1162,7 @@ func (x *PartitionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionList.ProtoReflect.Descriptor instead.
 func (*PartitionList) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PartitionList) GetPartitions() []int32 {
@@ -1015,7 +1194,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1206,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1219,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -1138,7 +1317,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1329,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1342,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -1220,7 +1399,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1411,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1424,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResetOffsetsResponse) GetExecuted() bool {
@@ -1285,7 +1464,7 @@ type ResetOffset struct {
 
 func (x *ResetOffset) Reset() {
 	*x = ResetOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1476,7 @@ func (x *ResetOffset) String() string {
 func (*ResetOffset) ProtoMessage() {}
 
 func (x *ResetOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1489,7 @@ func (x *ResetOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffset.ProtoReflect.Descriptor instead.
 func (*ResetOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResetOffset) GetGroup() string {
@@ -1366,7 +1545,7 @@ type DeleteOffsetsRequest struct {
 
 func (x *DeleteOffsetsRequest) Reset() {
 	*x = DeleteOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1557,7 @@ func (x *DeleteOffsetsRequest) String() string {
 func (*DeleteOffsetsRequest) ProtoMessage() {}
 
 func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1570,7 @@ func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteOffsetsRequest) GetGroup() string {
@@ -1419,7 +1598,7 @@ type DeleteOffsetsResponse struct {
 
 func (x *DeleteOffsetsResponse) Reset() {
 	*x = DeleteOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1431,7 +1610,7 @@ func (x *DeleteOffsetsResponse) String() string {
 func (*DeleteOffsetsResponse) ProtoMessage() {}
 
 func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1444,7 +1623,7 @@ func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteOffsetsResponse) GetGroup() string {
@@ -1480,7 +1659,7 @@ type DeletedOffset struct {
 
 func (x *DeletedOffset) Reset() {
 	*x = DeletedOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1671,7 @@ func (x *DeletedOffset) String() string {
 func (*DeletedOffset) ProtoMessage() {}
 
 func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1684,7 @@ func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedOffset.ProtoReflect.Descriptor instead.
 func (*DeletedOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeletedOffset) GetTopic() string {
@@ -1541,7 +1720,7 @@ type DeleteGroupsRequest struct {
 
 func (x *DeleteGroupsRequest) Reset() {
 	*x = DeleteGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[19]
+	mi := &file_streambus_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1732,7 @@ func (x *DeleteGroupsRequest) String() string {
 func (*DeleteGroupsRequest) ProtoMessage() {}
 
 func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[19]
+	mi := &file_streambus_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1745,7 @@ func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteGroupsRequest) GetGroups() []string {
@@ -1603,7 +1782,7 @@ type DeleteGroupsResponse struct {
 
 func (x *DeleteGroupsResponse) Reset() {
 	*x = DeleteGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[20]
+	mi := &file_streambus_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1794,7 @@ func (x *DeleteGroupsResponse) String() string {
 func (*DeleteGroupsResponse) ProtoMessage() {}
 
 func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[20]
+	mi := &file_streambus_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1807,7 @@ func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteGroupsResponse) GetDeleted() []string {
@@ -1690,7 +1869,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"\b_membersB\x06\n" +
 	"\x04_lagB\x17\n" +
-	"\x15_uncounted_partitions\"\xd1\x02\n" +
+	"\x15_uncounted_partitions\"\xb5\x04\n" +
 	"\x0eGroupDiagnosis\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x1d\n" +
@@ -1700,21 +1879,52 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x06 \x03(\v2\x1c.streambus.v1.UnreadPositionR\n" +
 	"partitions\x12#\n" +
-	"\runused_topics\x18\a \x03(\tR\funusedTopicsB\n" +
+	"\runused_topics\x18\a \x03(\tR\funusedTopics\x12%\n" +
+	"\x0emissing_topics\x18\b \x03(\tR\rmissingTopics\x12&\n" +
+	"\fobjective_ms\x18\t \x01(\x03H\x03R\vobjectiveMs\x88\x01\x01\x12=\n" +
+	"\n" +
+	"departures\x18\n" +
+	" \x03(\v2\x1d.streambus.v1.MemberDepartureR\n" +
+	"departures\x12C\n" +
+	"\x0eall_partitions\x18\v \x03(\v2\x1c.streambus.v1.UnreadPositionR\rallPartitionsB\n" +
 	"\n" +
 	"\b_summaryB\x13\n" +
 	"\x11_catch_up_secondsB\x11\n" +
-	"\x0f_retention_near\"\xc8\x01\n" +
+	"\x0f_retention_nearB\x0f\n" +
+	"\r_objective_ms\"\xa1\x01\n" +
+	"\x0fMemberDeparture\x12\x1b\n" +
+	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x1b\n" +
+	"\x06reason\x18\x04 \x01(\tH\x00R\x06reason\x88\x01\x01\x12\x1f\n" +
+	"\vage_seconds\x18\x05 \x01(\x03R\n" +
+	"ageSecondsB\t\n" +
+	"\a_reason\"\xd7\x04\n" +
 	"\x0eUnreadPosition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x18\n" +
 	"\arecords\x18\x04 \x01(\x03R\arecords\x12 \n" +
 	"\tclient_id\x18\x05 \x01(\tH\x00R\bclientId\x88\x01\x01\x12\x17\n" +
-	"\x04host\x18\x06 \x01(\tH\x01R\x04host\x88\x01\x01B\f\n" +
+	"\x04host\x18\x06 \x01(\tH\x01R\x04host\x88\x01\x01\x12\x14\n" +
+	"\x05state\x18\a \x01(\tR\x05state\x12&\n" +
+	"\fwait_seconds\x18\b \x01(\x03H\x02R\vwaitSeconds\x88\x01\x01\x121\n" +
+	"\x12commit_age_seconds\x18\t \x01(\x03H\x03R\x10commitAgeSeconds\x88\x01\x01\x12&\n" +
+	"\ffetch_offset\x18\n" +
+	" \x01(\x03H\x04R\vfetchOffset\x88\x01\x01\x12,\n" +
+	"\x0fdeleted_offsets\x18\v \x01(\x03H\x05R\x0edeletedOffsets\x88\x01\x01\x12$\n" +
+	"\vproducer_id\x18\f \x01(\x03H\x06R\n" +
+	"producerId\x88\x01\x01\x12.\n" +
+	"\x10transactional_id\x18\r \x01(\tH\aR\x0ftransactionalId\x88\x01\x01B\f\n" +
 	"\n" +
 	"_client_idB\a\n" +
-	"\x05_host\"Y\n" +
+	"\x05_hostB\x0f\n" +
+	"\r_wait_secondsB\x15\n" +
+	"\x13_commit_age_secondsB\x0f\n" +
+	"\r_fetch_offsetB\x12\n" +
+	"\x10_deleted_offsetsB\x0e\n" +
+	"\f_producer_idB\x13\n" +
+	"\x11_transactional_id\"Y\n" +
 	"\x15DescribeGroupsRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\tR\x04view\x12\x14\n" +
@@ -1861,70 +2071,73 @@ func file_streambus_v1_groups_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_groups_proto_rawDescData
 }
 
-var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_streambus_v1_groups_proto_goTypes = []any{
 	(*ListGroupsRequest)(nil),      // 0: streambus.v1.ListGroupsRequest
 	(*ListGroupsResponse)(nil),     // 1: streambus.v1.ListGroupsResponse
 	(*Group)(nil),                  // 2: streambus.v1.Group
 	(*GroupDiagnosis)(nil),         // 3: streambus.v1.GroupDiagnosis
-	(*UnreadPosition)(nil),         // 4: streambus.v1.UnreadPosition
-	(*DescribeGroupsRequest)(nil),  // 5: streambus.v1.DescribeGroupsRequest
-	(*DescribeGroupsResponse)(nil), // 6: streambus.v1.DescribeGroupsResponse
-	(*GroupDescription)(nil),       // 7: streambus.v1.GroupDescription
-	(*GroupCoordinator)(nil),       // 8: streambus.v1.GroupCoordinator
-	(*GroupMember)(nil),            // 9: streambus.v1.GroupMember
-	(*GroupTasks)(nil),             // 10: streambus.v1.GroupTasks
-	(*PartitionList)(nil),          // 11: streambus.v1.PartitionList
-	(*GroupPartition)(nil),         // 12: streambus.v1.GroupPartition
-	(*ResetOffsetsRequest)(nil),    // 13: streambus.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),   // 14: streambus.v1.ResetOffsetsResponse
-	(*ResetOffset)(nil),            // 15: streambus.v1.ResetOffset
-	(*DeleteOffsetsRequest)(nil),   // 16: streambus.v1.DeleteOffsetsRequest
-	(*DeleteOffsetsResponse)(nil),  // 17: streambus.v1.DeleteOffsetsResponse
-	(*DeletedOffset)(nil),          // 18: streambus.v1.DeletedOffset
-	(*DeleteGroupsRequest)(nil),    // 19: streambus.v1.DeleteGroupsRequest
-	(*DeleteGroupsResponse)(nil),   // 20: streambus.v1.DeleteGroupsResponse
-	nil,                            // 21: streambus.v1.GroupMember.AssignmentEntry
-	(*Error)(nil),                  // 22: streambus.v1.Error
-	(*WaitingRecords)(nil),         // 23: streambus.v1.WaitingRecords
-	(*CommitOffset)(nil),           // 24: streambus.v1.CommitOffset
+	(*MemberDeparture)(nil),        // 4: streambus.v1.MemberDeparture
+	(*UnreadPosition)(nil),         // 5: streambus.v1.UnreadPosition
+	(*DescribeGroupsRequest)(nil),  // 6: streambus.v1.DescribeGroupsRequest
+	(*DescribeGroupsResponse)(nil), // 7: streambus.v1.DescribeGroupsResponse
+	(*GroupDescription)(nil),       // 8: streambus.v1.GroupDescription
+	(*GroupCoordinator)(nil),       // 9: streambus.v1.GroupCoordinator
+	(*GroupMember)(nil),            // 10: streambus.v1.GroupMember
+	(*GroupTasks)(nil),             // 11: streambus.v1.GroupTasks
+	(*PartitionList)(nil),          // 12: streambus.v1.PartitionList
+	(*GroupPartition)(nil),         // 13: streambus.v1.GroupPartition
+	(*ResetOffsetsRequest)(nil),    // 14: streambus.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),   // 15: streambus.v1.ResetOffsetsResponse
+	(*ResetOffset)(nil),            // 16: streambus.v1.ResetOffset
+	(*DeleteOffsetsRequest)(nil),   // 17: streambus.v1.DeleteOffsetsRequest
+	(*DeleteOffsetsResponse)(nil),  // 18: streambus.v1.DeleteOffsetsResponse
+	(*DeletedOffset)(nil),          // 19: streambus.v1.DeletedOffset
+	(*DeleteGroupsRequest)(nil),    // 20: streambus.v1.DeleteGroupsRequest
+	(*DeleteGroupsResponse)(nil),   // 21: streambus.v1.DeleteGroupsResponse
+	nil,                            // 22: streambus.v1.GroupMember.AssignmentEntry
+	(*Error)(nil),                  // 23: streambus.v1.Error
+	(*WaitingRecords)(nil),         // 24: streambus.v1.WaitingRecords
+	(*CommitOffset)(nil),           // 25: streambus.v1.CommitOffset
 }
 var file_streambus_v1_groups_proto_depIdxs = []int32{
 	2,  // 0: streambus.v1.ListGroupsResponse.groups:type_name -> streambus.v1.Group
-	22, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
+	23, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
 	3,  // 2: streambus.v1.Group.diagnosis:type_name -> streambus.v1.GroupDiagnosis
-	4,  // 3: streambus.v1.GroupDiagnosis.partitions:type_name -> streambus.v1.UnreadPosition
-	7,  // 4: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
-	22, // 5: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
-	8,  // 6: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
-	9,  // 7: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
-	12, // 8: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
-	3,  // 9: streambus.v1.GroupDescription.diagnosis:type_name -> streambus.v1.GroupDiagnosis
-	21, // 10: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
-	10, // 11: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
-	23, // 12: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
-	24, // 13: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
-	15, // 14: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
-	22, // 15: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
-	18, // 16: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
-	22, // 17: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
-	22, // 18: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
-	11, // 19: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
-	0,  // 20: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
-	5,  // 21: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
-	13, // 22: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
-	16, // 23: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
-	19, // 24: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
-	1,  // 25: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
-	6,  // 26: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
-	14, // 27: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
-	17, // 28: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
-	20, // 29: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
-	25, // [25:30] is the sub-list for method output_type
-	20, // [20:25] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	5,  // 3: streambus.v1.GroupDiagnosis.partitions:type_name -> streambus.v1.UnreadPosition
+	4,  // 4: streambus.v1.GroupDiagnosis.departures:type_name -> streambus.v1.MemberDeparture
+	5,  // 5: streambus.v1.GroupDiagnosis.all_partitions:type_name -> streambus.v1.UnreadPosition
+	8,  // 6: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
+	23, // 7: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
+	9,  // 8: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
+	10, // 9: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
+	13, // 10: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
+	3,  // 11: streambus.v1.GroupDescription.diagnosis:type_name -> streambus.v1.GroupDiagnosis
+	22, // 12: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
+	11, // 13: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
+	24, // 14: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
+	25, // 15: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
+	16, // 16: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
+	23, // 17: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
+	19, // 18: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
+	23, // 19: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
+	23, // 20: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
+	12, // 21: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
+	0,  // 22: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
+	6,  // 23: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
+	14, // 24: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
+	17, // 25: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
+	20, // 26: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
+	1,  // 27: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
+	7,  // 28: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
+	15, // 29: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
+	18, // 30: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
+	21, // 31: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
+	27, // [27:32] is the sub-list for method output_type
+	22, // [22:27] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_groups_proto_init() }
@@ -1938,18 +2151,19 @@ func file_streambus_v1_groups_proto_init() {
 	file_streambus_v1_groups_proto_msgTypes[2].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[3].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[4].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[7].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[9].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[12].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[18].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[10].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[13].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[16].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_groups_proto_rawDesc), len(file_streambus_v1_groups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

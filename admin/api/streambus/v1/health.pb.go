@@ -24,8 +24,10 @@ const (
 
 type GetHealthRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Checks to skip, such as group_lagging.
-	Ignore        []string `protobuf:"bytes,1,rep,name=ignore,proto3" json:"ignore,omitempty"`
+	// Checks to skip, such as single_replica.
+	Ignore []string `protobuf:"bytes,1,rep,name=ignore,proto3" json:"ignore,omitempty"`
+	// Let the diagnoses of groups decide the status too.
+	Groups        bool `protobuf:"varint,2,opt,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +67,13 @@ func (x *GetHealthRequest) GetIgnore() []string {
 		return x.Ignore
 	}
 	return nil
+}
+
+func (x *GetHealthRequest) GetGroups() bool {
+	if x != nil {
+		return x.Groups
+	}
+	return false
 }
 
 type GetHealthResponse struct {
@@ -1365,9 +1374,10 @@ var File_streambus_v1_health_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_health_proto_rawDesc = "" +
 	"\n" +
-	"\x19streambus/v1/health.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"*\n" +
+	"\x19streambus/v1/health.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"B\n" +
 	"\x10GetHealthRequest\x12\x16\n" +
-	"\x06ignore\x18\x01 \x03(\tR\x06ignore\"\xea\x02\n" +
+	"\x06ignore\x18\x01 \x03(\tR\x06ignore\x12\x16\n" +
+	"\x06groups\x18\x02 \x01(\bR\x06groups\"\xea\x02\n" +
 	"\x11GetHealthResponse\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\tR\x06status\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\bR\ahealthy\x12\x1d\n" +

@@ -159,12 +159,12 @@ groups:
         annotations:
           summary: "Topic, configuration or ISR changes are failing to commit. Check the voters' network and disks"
       - alert: StreambusGroupBehind
-        expr: "(max by (cluster, namespace, job, group, topic) (streambus_group_lag_seconds) > 60 and on (cluster, namespace, job, group) max by (cluster, namespace, job, group) (streambus_group_diagnosis{severity=\"warning\"})) or on (cluster, namespace, job, group) max by (cluster, namespace, job, group) (streambus_group_diagnosis{severity=\"warning\"}) or (max by (cluster, namespace, job, group, topic) (streambus_group_lag_seconds) > 600 unless on (cluster, namespace, job, group) streambus_group_diagnosis{state!=\"no_members\"})"
+        expr: "(max by (cluster, namespace, job, group, topic) (streambus_group_lag_seconds) > 60 and on (cluster, namespace, job, group) max by (cluster, namespace, job, group) (streambus_group_diagnosis{severity=\"warning\"})) or on (cluster, namespace, job, group) max by (cluster, namespace, job, group) (streambus_group_diagnosis{severity=\"warning\"})"
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "A group is stuck, falling behind or rebalancing repeatedly, or its consumers are down. streambus group describe names the cause"
+          summary: "A group misses its objective, or retention removes its unread records. streambus group describe names the cause"
       - alert: StreambusDiskStalled
         expr: "max by (cluster, namespace, job) (streambus_cluster_health_findings{check=\"disk_stalled\"}) > 0"
         for: 1m
