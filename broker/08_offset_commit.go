@@ -113,7 +113,7 @@ func (c *offsetCommit) add(topic *controller.Topic, err error, p *kmsg.OffsetCom
 	}
 	o := groups.CommitOffset{
 		Topic: topic.Name, TopicID: topic.ID, Partition: kafkaproto.PartitionID(p.Partition),
-		Offset: kafkaproto.Offset(p.Offset), LeaderEpoch: kafkaproto.NoLeaderEpoch, Metadata: p.Metadata,
+		Offset: kafkaproto.Offset(p.Offset), LeaderEpoch: kafkaproto.NoLeaderEpoch, Metadata: p.Metadata, OfMirror: topic.MirroredBy() != "",
 	}
 	if c.req.Version >= 6 {
 		o.LeaderEpoch = kafkaproto.LeaderEpoch(p.LeaderEpoch)

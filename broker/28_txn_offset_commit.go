@@ -104,7 +104,7 @@ func (c *txnOffsetCommit) prepareResponse(image *controller.Image) {
 			c.entries = append(c.entries, entry)
 			c.offsets = append(c.offsets, groups.CommitOffset{
 				Topic: topic.Name, TopicID: topic.ID, Partition: kafkaproto.PartitionID(p.Partition), Offset: kafkaproto.Offset(p.Offset),
-				LeaderEpoch: kafkaproto.LeaderEpoch(p.LeaderEpoch), Metadata: p.Metadata,
+				LeaderEpoch: kafkaproto.LeaderEpoch(p.LeaderEpoch), Metadata: p.Metadata, OfMirror: topic.MirroredBy() != "",
 			})
 		}
 	}

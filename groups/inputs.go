@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"errors"
 	"time"
 
 	"github.com/streambus/streambus/groups/classic"
@@ -38,7 +39,12 @@ type OffsetCommit struct {
 	// KnowsEpochs is set for version 9 and later, which members of consumer and streams groups must use. If it is set,
 	// a commit to a nonexistent group fails with GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
 	KnowsEpochs bool
+	// IsCopy is set by a cluster link. The commit then fails with ErrCommittedLocally if the group has an offset with OfMirror.
+	IsCopy bool
 }
+
+// ErrCommittedLocally rejects the offsets that a cluster link copies, because the group consumes a mirror in this cluster.
+var ErrCommittedLocally = errors.New("the group has committed offsets of its own in this cluster")
 
 // CommitOffset is the offset to commit for one partition.
 type CommitOffset struct {
@@ -49,6 +55,7 @@ type CommitOffset struct {
 	LeaderEpoch kafkaproto.LeaderEpoch // -1 if unknown
 	Metadata    *string
 	Timestamp   *kafkaproto.Timestamp // set by version 1; nil means the current time
+	OfMirror    bool                  // a client commits it, and the topic is a mirror
 }
 
 // OffsetCommitResult is the result for one partition of an OffsetCommit.

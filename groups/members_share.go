@@ -72,6 +72,9 @@ func (m *Machine) stepShareAdmin(t machine.Ticket, input any) {
 		if existing := m.groups[in.Group]; existing == nil || existing.deleted {
 			g, err = share.New(in.Group, &m.share), nil
 		}
+		if err == nil && in.IsCopy && g.HasHadMembers() {
+			err = ErrCommittedLocally
+		}
 		if err != nil {
 			m.step.Reply(t, nil, err)
 			return

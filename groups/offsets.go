@@ -27,6 +27,7 @@ type offsetDetail struct {
 	metadata   string
 	expireTime kafkaproto.Timestamp
 	topicID    kafkaproto.TopicID
+	ofMirror   bool
 }
 
 func (t *topicOffsets) find(p kafkaproto.PartitionID) (int, bool) {
@@ -52,6 +53,7 @@ func (t *topicOffsets) at(i int) committedOffset {
 	}
 	if e.detail != nil {
 		c.metadata, c.expireTime, c.topicID = e.detail.metadata, e.detail.expireTime, e.detail.topicID
+		c.ofMirror = e.detail.ofMirror
 	}
 	return c
 }
@@ -68,10 +70,10 @@ func (t *topicOffsets) put(p kafkaproto.PartitionID, c *committedOffset) {
 	e := &t.entries[i]
 	e.leaderEpoch, e.offset, e.recordOffset, e.commitTime = c.leaderEpoch, c.offset, c.recordOffset, c.commitTime
 	switch {
-	case c.metadata == "" && c.expireTime == kafkaproto.NoTimestamp && c.topicID == t.id:
+	case c.metadata == "" && c.expireTime == kafkaproto.NoTimestamp && c.topicID == t.id && !c.ofMirror:
 		e.detail = nil
-	case e.detail == nil || e.detail.metadata != c.metadata || e.detail.expireTime != c.expireTime || e.detail.topicID != c.topicID:
-		e.detail = &offsetDetail{metadata: strings.Clone(c.metadata), expireTime: c.expireTime, topicID: c.topicID}
+	case e.detail == nil || *e.detail != (offsetDetail{c.metadata, c.expireTime, c.topicID, c.ofMirror}):
+		e.detail = &offsetDetail{metadata: strings.Clone(c.metadata), expireTime: c.expireTime, topicID: c.topicID, ofMirror: c.ofMirror}
 	}
 }
 

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"slices"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -29,6 +30,8 @@ func (m *Machine) checkCommit(in *OffsetCommit) (commitValidator, error) {
 	switch {
 	case len(in.Group) > maxStringBytes:
 		return nil, kafkaproto.ErrInvalidGroupID
+	case g != nil && in.IsCopy && m.consumesMirror(g, in.Offsets):
+		return nil, ErrCommittedLocally
 	case g == nil && in.Generation < 0:
 		return nil, nil
 	case g == nil && in.KnowsEpochs:
@@ -37,6 +40,20 @@ func (m *Machine) checkCommit(in *OffsetCommit) (commitValidator, error) {
 		return nil, kafkaproto.ErrIllegalGeneration
 	}
 	return g.kind.MayCommit(&m.step, in.MemberID, in.InstanceID, in.Generation, in.KnowsEpochs)
+}
+
+// consumesMirror reports whether a client has committed an offset of a mirror, or is about to commit one of rows. It considers all of the
+// group's offsets, because a consumer commits only the partitions from which it has read.
+func (m *Machine) consumesMirror(g *group, rows []CommitOffset) bool {
+	for _, t := range g.topics {
+		for _, e := range t.entries {
+			// The record of an offset with an expiration time has no tags. A link never sets that time.
+			if e.detail != nil && (e.detail.ofMirror || e.detail.expireTime != kafkaproto.NoTimestamp) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(rows, func(r CommitOffset) bool { return m.isPending(g, r.Topic, r.Partition) })
 }
 
 // writeOffsets writes a record for each valid partition, and responds with a result for each. As in Kafka, the whole
@@ -84,6 +101,7 @@ func (m *Machine) writeOffsets(t machine.Ticket, group string, rows []CommitOffs
 
 func (m *Machine) offsetRecord(buf []byte, group string, row *CommitOffset, expire kafkaproto.Timestamp) (machine.Record, []byte) {
 	c := committedOffset{offset: row.Offset, leaderEpoch: row.LeaderEpoch, commitTime: toTimestamp(m.step.Now), expireTime: expire, topicID: row.TopicID}
+	c.ofMirror = row.OfMirror
 	if row.Metadata != nil {
 		c.metadata = *row.Metadata
 	}

@@ -14,6 +14,9 @@ const (
 	offsetExpireValueVersion = 1 // the only version with an expiration timestamp
 )
 
+// ofMirrorTag is a tagged field of an offset's value, without content. Kafka and release 0.9.0 ignore it.
+const ofMirrorTag = 10032
+
 // latestValueVersion is the highest supported value version of offset and classic group records.
 const latestValueVersion = 4
 
@@ -25,6 +28,7 @@ type committedOffset struct {
 	commitTime   kafkaproto.Timestamp
 	expireTime   kafkaproto.Timestamp // NoTimestamp if offsets.retention.minutes applies
 	topicID      kafkaproto.TopicID   // zero if unknown
+	ofMirror     bool                 // see CommitOffset.OfMirror
 	recordOffset int64                // position of the commit's record in __consumer_offsets
 }
 
@@ -46,6 +50,9 @@ func appendOffset(buf []byte, group, topic string, partition kafkaproto.Partitio
 	}
 	if c.expireTime != kafkaproto.NoTimestamp {
 		v.Version = offsetExpireValueVersion
+	}
+	if c.ofMirror {
+		v.UnknownTags.Set(ofMirrorTag, nil)
 	}
 	buf = v.AppendTo(buf)
 	return machine.Record{Key: buf[start:middle:middle], Value: buf[middle:len(buf):len(buf)]}, buf

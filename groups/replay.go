@@ -83,6 +83,7 @@ func readOffset(offset int64, value []byte) (committedOffset, error) {
 		offset: kafkaproto.Offset(v.Offset), leaderEpoch: kafkaproto.NoLeaderEpoch, metadata: v.Metadata,
 		commitTime: kafkaproto.Timestamp(v.CommitTimestamp), expireTime: kafkaproto.NoTimestamp, topicID: v.TopicID, recordOffset: offset,
 	}
+	_, c.ofMirror = kafkaproto.Tagged(&v.UnknownTags, ofMirrorTag)
 	if v.Version >= 3 {
 		c.leaderEpoch = kafkaproto.LeaderEpoch(v.LeaderEpoch)
 	}

@@ -56,6 +56,9 @@ func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets
 	})
 }
 
+// HasHadMembers reports whether a member has ever joined. Nothing else raises the first group epoch.
+func (g *Group) HasHadMembers() bool { return g.epoch > 1 }
+
 // Begins reports whether a new group has any state to persist, so that the machine must keep it.
 func (g *membership) Begins() bool { return len(g.members) > 0 || !g.states.equal(&states{}) }
 

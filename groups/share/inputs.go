@@ -72,6 +72,7 @@ type ListPartitions struct {
 type AlterOffsets struct {
 	Group  string
 	Topics []TopicOffsets
+	IsCopy bool // set by a cluster link, whose offsets a group rejects once it has had members
 }
 
 // TopicOffsets holds the new start offsets for a topic.
