@@ -27,8 +27,8 @@ func Changes(origin, now *controller.Image) []string {
 			c.configs(kind, name)
 		}
 	}
-	c.acls(origin, now, "--remove", "--force")
-	c.acls(now, origin, "--add")
+	c.acls(origin, now, true)
+	c.acls(now, origin, false)
 	c.users()
 	c.quotas()
 	return c.commands
@@ -44,7 +44,7 @@ const secret = "\x00secret"
 
 var plainWord = regexp.MustCompile(`^[\w.,:=/@+-]+$`)
 
-func (c *changes) add(tool string, args ...string) {
+func command(tool string, args ...string) string {
 	line := tool + `.sh --bootstrap-server "$BOOTSTRAP"`
 	for _, arg := range args {
 		if !plainWord.MatchString(arg) {
@@ -52,11 +52,19 @@ func (c *changes) add(tool string, args ...string) {
 		}
 		line += " " + strings.ReplaceAll(arg, secret, `'"${SECRET:?}"'`)
 	}
-	c.commands = append(c.commands, line)
+	return line
+}
+
+func (c *changes) add(tool string, args ...string) {
+	c.commands = append(c.commands, command(tool, args...))
+}
+
+func alterCommand(entity []string, args ...string) string {
+	return command("kafka-configs", slices.Concat([]string{"--alter"}, entity, args)...)
 }
 
 func (c *changes) alter(entity []string, args ...string) {
-	c.add("kafka-configs", slices.Concat([]string{"--alter"}, entity, args)...)
+	c.commands = append(c.commands, alterCommand(entity, args...))
 }
 
 func entity(kind, name string) []string {
@@ -137,32 +145,50 @@ var aclResourceFlags = map[kmsg.ACLResourceType]string{
 }
 
 // acls adds a command for each ACL that one image has and the other lacks.
-func (c *changes) acls(has, lacks *controller.Image, action ...string) {
+func (c *changes) acls(has, lacks *controller.Image, remove bool) {
 	for a := range has.Rules().All() {
-		if lacks.Rules().Has(a) {
-			continue
+		if !lacks.Rules().Has(a) {
+			c.commands = append(c.commands, ACLCommand(a, remove))
 		}
-		resource := []string{aclResourceFlags[a.Resource], a.Name}
-		if a.Resource == kmsg.ACLResourceTypeCluster {
-			resource = []string{"--cluster"}
-		}
-		permission := "--" + strings.ToLower(a.Permission.String())
-		c.add("kafka-acls", slices.Concat(action, resource, []string{
-			"--resource-pattern-type", a.Pattern.String(), permission + "-principal", a.Principal, permission + "-host", a.Host,
-			"--operation", strings.ReplaceAll(a.Operation.String(), "_", ""),
-		})...)
 	}
+}
+
+// ACLCommand returns the line of Changes that adds or removes an ACL.
+func ACLCommand(a *security.ACL, remove bool) string {
+	action := []string{"--add"}
+	if remove {
+		action = []string{"--remove", "--force"}
+	}
+	resource := []string{aclResourceFlags[a.Resource], a.Name}
+	if a.Resource == kmsg.ACLResourceTypeCluster {
+		resource = []string{"--cluster"}
+	}
+	permission := "--" + strings.ToLower(a.Permission.String())
+	return command("kafka-acls", slices.Concat(action, resource, []string{
+		"--resource-pattern-type", a.Pattern.String(), permission + "-principal", a.Principal, permission + "-host", a.Host,
+		"--operation", strings.ReplaceAll(a.Operation.String(), "_", ""),
+	})...)
+}
+
+// UserRemovalCommand returns the line of Changes that removes a credential.
+func UserRemovalCommand(u controller.ScramUser) string {
+	return alterCommand(entity("users", u.Name), "--delete-config", u.Mechanism.String())
+}
+
+// PasswordCommand returns the line of Changes that sets a credential.
+func PasswordCommand(u controller.ScramUser, iterations int32) string {
+	return alterCommand(entity("users", u.Name), "--add-config", fmt.Sprintf("%v=[iterations=%d,password=%s]", u.Mechanism, iterations, secret))
 }
 
 func (c *changes) users() {
 	for u := range c.origin.ScramCredentials() {
 		if c.now.ScramCredential(u.Name, u.Mechanism) == nil {
-			c.alter(entity("users", u.Name), "--delete-config", u.Mechanism.String())
+			c.commands = append(c.commands, UserRemovalCommand(u))
 		}
 	}
 	for u, is := range c.now.ScramCredentials() {
 		if was := c.origin.ScramCredential(u.Name, u.Mechanism); was == nil || !bytes.Equal(was.Salt, is.Salt) {
-			c.alter(entity("users", u.Name), "--add-config", fmt.Sprintf("%v=[iterations=%d,password=%s]", u.Mechanism, is.Iterations, secret))
+			c.commands = append(c.commands, PasswordCommand(u, is.Iterations))
 		}
 	}
 }
