@@ -126,6 +126,10 @@ var (
 		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
 	linkLateWrites = &Check{"link_late_writes", Warning, "The source of a link has received records after the switch",
 		"Move the producers of the topics in `streambus link describe` to this cluster, then run `streambus link save`", "LinkBehind"}
+	linkGroupConflict = &Check{"link_group_conflict", Warning, "Groups commit offsets in the cluster to which a link copies theirs",
+		"Run each group in one cluster, and delete it in the other. If it should run in both, exclude it with `streambus link alter --exclude-groups`", "LinkBehind"}
+	linkAccessDiffers = &Check{"link_access_differs", Warning, "The copy to a link's source waits, because clients could read there what they may not read here",
+		"Run these commands at the source. `streambus link back --dry-run` prints all of them. With `streambus link alter --apply-access`, the link makes most such changes itself", "LinkBehind"}
 	linkCopyExpiring = &Check{"link_copy_expiring", Warning, "Retention will delete records that a link has not copied back to its source",
 		"Raise the retention of the topics in `streambus link describe` in both clusters, and remove the cause of the lag that it shows", "LinkBehind"}
 	linkGoingBack = &Check{"link_going_back", Warning, "The cluster rejects writes because it is returning, or has returned, to the source of its link",
@@ -201,7 +205,7 @@ var ClusterChecks = []*Check{
 	indexCorrupt, tieredDataUnavailable, timelineConflict, certificateExpired, identityProviderUnavailable, disklessUnavailable, storeUnusable, metadataDiverged,
 	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	filesCorrupt, filesSetAside,
-	transactionHanging, recordsPossiblyLost, clientLimitNear, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkCopyExpiring, linkGoingBack, certificateExpiring,
+	transactionHanging, recordsPossiblyLost, clientLimitNear, uploadFailing, backupLate, restorePointLate, linkLagging, linkLateWrites, linkGroupConflict, linkAccessDiffers, linkCopyExpiring, linkGoingBack, certificateExpiring,
 	clockSkew, identityProviderDegraded, backupObjectsLost, backupVerifyFailed, disklessGCBlocked,
 	icebergCommitFailing, icebergLag, icebergGap, icebergDeadLetters, jobStalled, jobBehind,
 	notChecked,

@@ -301,6 +301,12 @@ type Link struct {
 	HidesInternalTopics bool `json:"hides_internal_topics,omitempty"`
 	// Expiring counts the partitions whose retention will delete records that are not copied back yet. It is one of the Problems.
 	Expiring int `json:"expiring,omitempty"`
+	// FirstCopy is set if Lag is that of a first copy, which makes progress.
+	FirstCopy bool `json:"first_copy,omitempty"`
+	// AccessCommands end the wait of the topics that the source would expose. They are among the Problems, as are ConflictingGroups.
+	AccessCommands []string `json:"access_commands,omitempty"`
+	// ConflictingGroups have committed in the cluster to which the link copies their offsets.
+	ConflictingGroups []string `json:"conflicting_groups,omitempty"`
 	// GoingBack is set while the cluster rejects writes because of `link back`.
 	GoingBack bool `json:"going_back,omitempty"`
 }

@@ -247,13 +247,20 @@ func (fs *findings) checkLag(n *NodeStatus) {
 		if l.Expiring > 0 {
 			fs.add(linkCopyExpiring, n.part(KindLink, l.Name), "partitions affected: %d", l.Expiring)
 		}
+		for _, command := range l.AccessCommands {
+			fs.add(linkAccessDiffers, Object{Kind: KindLink, Name: l.Name}, "%s", command)
+		}
+		for _, group := range l.ConflictingGroups {
+			fs.add(linkGroupConflict, Object{Kind: KindGroup, Name: group}, "link %s does not copy its offsets", l.Name)
+		}
+		hasOtherProblems := l.Problems > 0 && len(l.AccessCommands)+len(l.ConflictingGroups) == 0
 		if l.GoingBack {
 			fs.add(linkGoingBack, Object{Kind: KindLink, Name: l.Name}, "records and offset commits are rejected")
 		} else if l.LateWrites {
 			fs.add(linkLateWrites, n.part(KindLink, l.Name), "this cluster lacks these records")
 		} else if l.HidesInternalTopics {
 			fs.add(linkLagging, n.part(KindLink, l.Name), "the source hides its internal topics, so groups and transactions cannot be forwarded: migrate with a standby link")
-		} else if l.Lag > MaxLinkLag || l.Stalled > 0 || l.Problems > 0 {
+		} else if (l.Lag > MaxLinkLag && !l.FirstCopy) || l.Stalled > 0 || hasOtherProblems {
 			fs.add(linkLagging, n.part(KindLink, l.Name), "lag %s, stalled partitions %d, other problems %d", l.Lag.Round(time.Second), l.Stalled, l.Problems)
 		}
 	}

@@ -177,6 +177,22 @@ func TestLinkFindingNamesHiddenInternalTopics(t *testing.T) {
 	}
 }
 
+func TestLinkFindings(t *testing.T) {
+	for want, l := range map[string]Link{
+		"":                               {Lag: time.Hour, FirstCopy: true},
+		"link_lagging lag 1h0m0s":        {Lag: time.Hour, FirstCopy: true, Stalled: 1},
+		"link_access_differs kafka-acls": {Problems: 2, AccessCommands: []string{"kafka-acls"}},
+		"link_group_conflict link old":   {Name: "old", Problems: 1, ConflictingGroups: []string{"nightly"}},
+	} {
+		c := healthyCluster()
+		c.Nodes[0].Links = []Link{l}
+		findings := Evaluate(c, Options{}).Findings
+		if len(findings) != min(len(want), 1) || (want != "" && !strings.HasPrefix(findings[0].Check+" "+findings[0].Objects[0].Detail, want)) {
+			t.Errorf("got %+v, want %q", findings, want)
+		}
+	}
+}
+
 func TestLostQuorumCountsVoters(t *testing.T) {
 	c := healthyCluster()
 	c.Controller = NoNode
