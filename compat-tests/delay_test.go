@@ -214,7 +214,7 @@ func TestWaitingRecordsInToolsAndLinks(t *testing.T) {
 	expect(b, "group reset-offsets ahead --topic jobs --shift-by -1 --execute", true, "")
 	expect(b, "group describe ahead", true, "jobs 0 1 0 0 ")
 
-	expect(mirror, "link create l --from "+b.addr, true, "")
+	expect(mirror, "link create l --mode standby --from "+b.addr, true, "")
 	shows(mirror, "topic describe jobs -o json", `"records": 2`)
 	expect(mirror, "link switch l --idle 1s", true, "")
 	expect(mirror, "topic describe jobs -o json", true, `"end": 0, "waiting": { "records": 2`)

@@ -196,7 +196,7 @@ func (r *backMigration) startCopy() {
 	if err == nil || !strings.Contains(string(out), "--operation AlterConfigs --topic audit") {
 		t.Errorf("the command does not name the missing ACL: %v", err)
 	}
-	r.kafka.allow("topic:* User:link * alter allow", "topic:* User:link * alter_configs allow")
+	r.kafka.allow("topic:* User:link * alter allow", "topic:* User:link * alter_configs allow", "group:* User:link * delete allow")
 	_, err = r.kafka.admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("link")}},
 		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}, {Key: "consumer_byte_rate", Value: 1e6}},

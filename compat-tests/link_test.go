@@ -250,20 +250,21 @@ func TestLinkRejectsInvalidCommands(t *testing.T) {
 		createTopic(t, a, topic, 1)
 	}
 	createTopic(t, b, "both", 1)
-	create, nowhere := "link create a --from "+a.addr, freePorts(t, 1)[0]
+	create, nowhere := "link create a --mode readable --from "+a.addr, freePorts(t, 1)[0]
 	for words, why := range map[string]string{
-		"link create a":                          "--from",
-		"link create a --from " + nowhere:        "no response from " + nowhere,
-		"link create a --from " + b.addr:         "cannot mirror itself",
-		"link create a/b --from " + a.addr:       "a link name must",
-		create:                                   "topics of its own, such as both",
-		create + " --readable":                   "both exists here with other content",
-		create + " --topics (":                   "missing closing )",
-		create + " --rename a/":                  "not a valid topic name prefix",
-		create + " --skip users":                 "--skip takes",
-		create + " --bandwidth -1":               "--bandwidth",
-		create + " --rename a. --back " + b.addr: "--back cannot be combined with a filter",
-		"link promote a":                         "there is no link",
+		"link create a": "--from",
+		"link create a --mode standby --from " + nowhere:  "no response from " + nowhere,
+		"link create a --mode standby --from " + b.addr:   "cannot mirror itself",
+		"link create a/b --mode standby --from " + a.addr: "a link name must",
+		"link create a --from " + a.addr:                  "--mode standby: they are redirected",
+		create + " --mode standby":                        "topics of its own, such as both",
+		create:                                            "both exists here with other content",
+		create + " --topics (":                            "missing closing )",
+		create + " --rename a/":                           "not a valid topic name prefix",
+		create + " --skip users":                          "--skip takes",
+		create + " --bandwidth -1":                        "--bandwidth",
+		create + " --rename a. --back " + b.addr:          "--back cannot be combined with a filter",
+		"link promote a":                                  "there is no link",
 	} {
 		refusedAt(t, b, words, why)
 	}
@@ -275,8 +276,8 @@ func TestLinkRejectsInvalidCommands(t *testing.T) {
 	began := time.Now()
 	mustAt(t, b, create+" --bandwidth 10000")
 	refusedAt(t, b, create, "link a exists")
-	refusedAt(t, b, "link create again --rename again. --from "+a.addr, "copied by link a already, as a.orders")
-	refusedAt(t, a, "link create b --rename b. --from "+b.addr, "a.orders came from this cluster")
+	refusedAt(t, b, "link create again --readable --rename again. --from "+a.addr, "copied by link a already, as a.orders")
+	refusedAt(t, a, "link create b --readable --rename b. --from "+b.addr, "a.orders came from this cluster")
 	refusedAt(t, b, "link switch a --max-lag 10", "s behind, and --max-lag is 10")
 	refusedAt(t, b, "link promote a", "the source is reachable")
 	refusedAt(t, b, "link delete a", "has 1 mirrors")

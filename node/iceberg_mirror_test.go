@@ -55,7 +55,7 @@ func (w *icebergTest) register(subject, avroType string) {
 func (w *icebergMirror) link(topic string) {
 	w.Helper()
 	_, err := cli.AskLink(w.Context(), target(w.T, w.node), cli.LinkRequest{
-		Op: "create", Name: topic, Source: &cli.LinkAccess{Bootstrap: []string{w.source.node.Addr()}}, Settings: cli.LinkSettings{Topics: topic},
+		Op: "create", Mode: "readable", Name: topic, Source: &cli.LinkAccess{Bootstrap: []string{w.source.node.Addr()}}, Settings: cli.LinkSettings{Topics: topic},
 	})
 	w.check(err)
 }

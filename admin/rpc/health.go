@@ -104,7 +104,7 @@ func (healthService) ListLinks(ctx context.Context, _ *v1.ListLinksRequest) (*v1
 	for _, l := range described.Links {
 		link := &v1.Link{
 			Name: l.Name, State: l.State, Mode: l.Mode, Source: l.Settings.From, Partitions: int32(l.Partitions), StalledPartitions: int32(l.Stalled),
-			LagRecords: l.RecordsBehind, LagSeconds: l.SecondsBehind, Problems: l.Problems,
+			LagRecords: l.RecordsBehind, LagSeconds: l.SecondsBehind, Problems: l.Problems, ReturnPhase: string(l.Return), FirstCopy: l.FirstCopy,
 		}
 		if l.Switch != nil {
 			link.BeforeSwitch = l.Switch.Remaining

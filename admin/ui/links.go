@@ -5,6 +5,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 // clusterLinks shows the state and lag of the links to other clusters.
@@ -20,7 +21,7 @@ func clusterLinks(v *visit) error {
 		v.add("").Notice = &notice{
 			Title: "No cluster links",
 			Text:  "A link replicates topics and group offsets from a Kafka or StreamBus cluster into this one, for migration, disaster recovery or sharing topics.",
-			Code:  "streambus link create NAME --from HOST:9092 --readable",
+			Code:  "streambus link create NAME --from HOST:9092 --mode readable",
 		}
 		return nil
 	}
@@ -30,15 +31,22 @@ func clusterLinks(v *visit) error {
 	remaining := &table{Head: head("Link", "Status", "Detail")}
 	for _, l := range found.Links {
 		status := badge(good, "Healthy")
+		phase := wire.ReturnPhase(l.ReturnPhase)
 		switch {
 		case l.StalledPartitions > 0 || len(l.Problems) > 0:
 			status = badge(bad, "Failing")
+		case phase == wire.ReturnComplete:
+			status = badge(good, "Returned")
+		case l.FirstCopy:
+			status = badge(good, "First copy")
 		case l.LagSeconds > health.MaxLinkLag.Seconds():
 			status = badge(warn, "Lagging")
 		}
 		state := l.State
-		if state == "leading" && l.Partitions > 0 { // so the lag is that of the source
+		if phase == wire.ReturnCopying { // so the lag is that of the source
 			state += ", copying back"
+		} else if phase != wire.ReturnIdle {
+			state += ", rejecting writes"
 		}
 		t.addRow(text(l.Name), status, text(state), text(l.Mode), text(strings.Join(l.Source, ", ")),
 			number(l.Partitions), number(l.StalledPartitions), number(l.LagRecords), numeric(formatSeconds(l.LagSeconds)))

@@ -174,7 +174,7 @@ func TestHealthOfStalledLink(t *testing.T) {
 	small := map[string]string{"offsets.topic.num.partitions": "1"}
 	source, _ := startEmbedded(t, embedded.Options{Config: small, Topics: map[string]int{"orders": 1}})
 	mirror, b := startEmbedded(t, embedded.Options{Config: small, Admin: true})
-	must(t, "", "link", "create", "east", "--from", source.Addrs()[0], b)
+	must(t, "", "link", "create", "east", "--mode", "standby", "--from", source.Addrs()[0], b)
 	awaitHealthy(t, b)
 	if got := getBody(t, mirror.AdminURL()+"/v1/links"); !strings.Contains(got, `"name":"east","state":"following"`) {
 		t.Errorf("/v1/links: %s", got)

@@ -45,7 +45,7 @@ func TestCommandsLogInWithIAM(t *testing.T) {
 		"profile without TLS": {commands: "profile add msk -b ADDR --sasl-mechanism AWS_MSK_IAM", err: "needs TLS"},
 		"user":                {commands: flags + " --sasl-user me", err: "remove the SASL user"},
 		"other mechanism":     {commands: "topic list -b ADDR --sasl-aws-profile other", err: "need --sasl-mechanism AWS_MSK_IAM"},
-		"link with a profile": {commands: "profile add msk -b ADDR --tls --sasl-mechanism AWS_MSK_IAM --sasl-aws-profile other;link create l --from-profile msk", err: "nodes' AWS credentials"},
+		"link with a profile": {commands: "profile add msk -b ADDR --tls --sasl-mechanism AWS_MSK_IAM --sasl-aws-profile other;link create l --mode standby --from-profile msk", err: "nodes' AWS credentials"},
 		"missing key store":   {commands: tool, properties: "ssl.keystore.location=/absent.jks", err: "client properties: "},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,7 +23,7 @@ func newLink(a *app) *cobra.Command {
 		Short: "Copy a running cluster into this one, and move the clients",
 		Long: `A link copies the topics of Apache Kafka or StreamBus byte for byte, at the same offsets, with their configs, the offsets of groups, ACLs and
 quotas. The copies are mirrors: they are read-only until a switch or a promotion. -b names the destination cluster.`,
-		Example: `  streambus link create old --from kafka-1:9092
+		Example: `  streambus link create old --from kafka-1:9092 --mode standby
   streambus link describe old
   streambus link switch old`,
 	}
@@ -118,13 +118,14 @@ func newLinkCreate(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Start replicating another cluster",
-		Long: `With --mode standby, this cluster redirects its clients to the source until a switch. With --mode readable, it serves the mirrors
-read-only. The default is standby, or readable if there is a filter or --rename. --dry-run lists all objections and differences.
+		Long: `A new link needs a mode. With --mode readable, this cluster serves the mirrors read-only. With --mode standby, it redirects its clients
+to the source until a switch, and with --mode forwarding, it forwards their requests. In both, these clients change the source.
+--dry-run lists all objections and differences.
 
 --back pairs two StreamBus clusters, so that "link switch" can move running clients in either direction.
 The brokers store the link's credentials and never return them.`,
 		Example: `  streambus link create old --from kafka-1:9092 --mode standby --exclude-topics heartbeats
-  streambus link create eu --from-profile eu --topics 'orders.*' --rename eu. --bandwidth 50000000
+  streambus link create eu --from-profile eu --mode readable --topics 'orders.*' --rename eu. --bandwidth 50000000
   streambus link create regions --from east-1:9092 --back west-1:9092 -b west-1:9092`,
 	}
 	r := &cli.LinkRequest{}
@@ -145,6 +146,13 @@ The brokers store the link's credentials and never return them.`,
 		}
 		s.Readable = s.Readable || r.Mode == "readable" // brokers of release 0.6.0 ignore the mode
 		r.Back, err = back()
+		if err == nil && r.Mode == "" && !s.Readable && r.Back == nil && !r.Force {
+			lines := strings.Split(wire.ErrModeRequired.Error(), "\n")
+			for _, mode := range lines[1:] {
+				a.say(mode)
+			}
+			return usage(c, errors.New(lines[0]))
+		}
 		return err
 	})
 }
@@ -161,6 +169,7 @@ func linkSettingFlags(s *cli.LinkSettings) *pflag.FlagSet {
 	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(wire.LinkParts, ", "))
 	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
 	f.Int16Var(&s.Replicas, "replicas", 0, "replication factor of new mirrors; 0: the source's, capped at the broker count")
+	f.BoolVar(&s.ApplyAccess, "apply-access", false, "while copying back, repeat changes of ACLs and quotas, and removals of users, at the source")
 	return f
 }
 

@@ -15,11 +15,11 @@ func newLinkBack(a *app) *cobra.Command {
 		Long: `Appends the committed records since the switch to the same partitions at the source, creates the new topics, and sets the groups'
 offsets there. Once the copy has caught up, this cluster rejects writes, and the remainder follows. Clients must stop, and restart with the
 source's address afterwards. The offsets of the copied records may differ there. Changes to configs, ACLs, users and quotas are printed as
-Kafka commands.
+Kafka commands. A topic waits while clients could read it at the source who may not read it here: see "link alter --apply-access".
 
 With --copy, the command only starts the copy, which then keeps the source up to date while clients run. A later return takes seconds.
 
-The command deletes nothing. After an interruption, repeat it: it copies no record twice. Writes stay rejected until --cancel.`,
+The command deletes no record. After an interruption, repeat it: it copies no record twice. Writes stay rejected until --cancel.`,
 		Example: `  streambus link back old --copy
   streambus link back old --dry-run
   streambus link back old`,

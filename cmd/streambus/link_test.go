@@ -30,6 +30,7 @@ func TestLinkCommandsOfMigration(t *testing.T) {
 		}
 	}
 	must(t, "password\n", "user", "add", "alice", atSource)
+	expect("link create old --from "+source.Addrs()[0], false, "\nstreambus: --mode standby: they are redirected")
 	expect("link create old --mode standby --exclude-topics probe --bandwidth 1000000 --from "+source.Addrs()[0], true, "(standby) copies 1 topics")
 	expect("link alter old --unset bandwidth --replicas 1", true, "--bandwidth changes from 1000000 to unset\n--replicas changes from unset to 1\n")
 	expect("link alter old --unset rename", false, "is not a setting")
@@ -43,6 +44,11 @@ func TestLinkCommandsOfMigration(t *testing.T) {
 	expect("link delete old --delete-mirrors", false, "link save old")
 	expect("link save old", true, "saved in orders.lost")
 	awaitHealthy(t, b)
+	expect("link back old", true, "has received 0 records")
+	awaitFinding(t, standby, b, "link_going_back")
+	if page := getBody(t, standby.AdminURL()+"/links"); !strings.Contains(page, "Returned") || strings.Contains(page, "Failing") {
+		t.Errorf("the console does not show a completed return: %s", page)
+	}
 	expect("link delete old", true, "is deleted")
 }
 
@@ -52,7 +58,7 @@ func TestLinkCommandsBypassACurrentProfileWithIAM(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	_, b := startEmbedded(t, embedded.Options{Config: map[string]string{"link.iam.hosts": "127.0.0.1"}})
 	must(t, "", "profile", "add", "msk", "-b", msk.Addr, "--tls-ca", msk.CAFile, "--sasl-mechanism", "AWS_MSK_IAM")
-	must(t, "", "link", "create", "msk", "--from-profile", "msk", "--skip", "acls", b)
+	must(t, "", "link", "create", "msk", "--mode", "standby", "--from-profile", "msk", "--skip", "acls", b)
 	must(t, "", "link", "describe", "msk", b)
 	must(t, "", "topic", "list", "-b", msk.Addr) // other commands keep the profile
 	if code, _, _ := call(t, "", "link", "describe", "msk", "--profile", "msk", "--timeout", "1s", b); code == exitClean {

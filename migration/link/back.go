@@ -1,7 +1,7 @@
 package link
 
 // `link back` returns a switched cluster to its former source. While the link is copying, each partition's leader sends its committed
-// records there (back_copier.go), and one broker prepares the source's topics and sets its groups' offsets (back_sync.go).
+// records there (package copyback), and one broker prepares the source's topics and sets its groups' offsets (back_sync.go).
 // `link back --copy` only starts that.
 //
 // The command repeats one request, which works for a few seconds. Each request starts from the link's metadata, so any broker can continue
@@ -11,10 +11,10 @@ package link
 //  2. Start copying, and wait until it has caught up. Then plan again.
 //  3. Reject records and offset commits (controller.GoingBackDeadline), and end the open transactions.
 //  4. Wait for the remaining records, and plan again.
-//  5. Set the groups' offsets, and read them back (back_groups.go).
+//  5. Set the groups' offsets, and read them back (back_offsets.go).
 //  6. Restore the source's configs, and record the end. Writes stay rejected.
 //
-// A stoppedError ends the command. The command retries after any other error.
+// An error that is marked as stopped ends the command. The command retries after any other error.
 
 import (
 	"context"
@@ -25,6 +25,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/wire"
 )
 
@@ -32,8 +34,6 @@ const (
 	// A request waits for the copy for backPeriod. backTimeout is below the command line's default timeout.
 	backPeriod  = 4 * time.Second
 	backTimeout = 25 * time.Second
-	// caughtUpLag is the lag below which the command rejects writes.
-	caughtUpLag = 5 * time.Second
 	// transactionGrace is how long a producer has to end its transaction, once its writes are rejected.
 	transactionGrace = 3 * time.Second
 )
@@ -83,7 +83,7 @@ func (s *Service) back(ctx context.Context, r *request) (any, error) {
 		proceed = b.finish
 	}
 	remaining, err := proceed(ctx)
-	if isStopped(err) {
+	if copying.IsStopped(err) {
 		return nil, errors.New(summary(slices.Concat(lines(err), b.notes, []string{b.stateAfterStop()})))
 	}
 	// Even after the last step, so that the result has a whole request's time.
@@ -139,11 +139,11 @@ func (s *Service) copyBack(ctx context.Context, r *request) (any, error) {
 const offsetsDiffer = "clients must stop, and then restart with the source's address. The offsets of the copied records may differ there, " +
 	"so offsets that an application stores itself become invalid"
 
-// checkBrokers returns an error unless all running brokers can copy.
-func (b *backRun) checkBrokers(ctx context.Context) error {
-	err := b.retry(ctx, settleTimeout, func() error {
-		return forEach(unfencedBrokers(b.Quorum.Image()), func(id int32) error {
-			_, err := callNode[any](ctx, b.source, id, opBackProbe, request{})
+// probeBrokers returns an error unless all running brokers can copy back, and have this one's metadata.
+func (s *source) probeBrokers(ctx context.Context) error {
+	err := s.retry(ctx, settleTimeout, func() error {
+		return forEach(unfencedBrokers(s.Quorum.Image()), func(id int32) error {
+			_, err := callNode[any](ctx, s, id, opBackProbe, request{})
 			return err
 		})
 	})
@@ -152,7 +152,7 @@ func (b *backRun) checkBrokers(ctx context.Context) error {
 
 // check is step 1. It changes neither cluster.
 func (b *backRun) check(ctx context.Context) (p *backPlan, err error) {
-	err = b.checkBrokers(ctx)
+	err = b.probeBrokers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (b *backRun) check(ctx context.Context) (p *backPlan, err error) {
 // begin serves a dry run, or the command's first request.
 func (b *backRun) begin(ctx context.Context, r *request) (any, error) {
 	if isGoingBack(&b.link) && !r.DryRun { // step 4 objects, once the transactions have ended
-		return b.unfinished(-1, nil), b.checkBrokers(ctx)
+		return b.unfinished(-1, nil), b.probeBrokers(ctx)
 	}
 	p, err := b.check(ctx)
 	if err == nil {
@@ -182,7 +182,7 @@ func (b *backRun) begin(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if r.DryRun {
-		commands, err := b.changeCommands(ctx)
+		commands, err := b.changeCommands(ctx, "the estimate omits these commands, which some clients may need first: run them before the return, ")
 		return commandResponse(r, slices.Concat(b.summary(ctx, p), p.notes, []string{offsetsDiffer}, commands)...), err
 	}
 	err = b.startCopying(ctx)
@@ -200,9 +200,9 @@ func (b *backRun) summary(ctx context.Context, p *backPlan) []string {
 		return append(out, p.topicChanges()...)
 	case p.remaining() == 0:
 	case b.isCopying() && b.gather(ctx).all(isCaughtUp):
-		pause += 2 * batchInterval
+		pause += 2 * copyback.BatchInterval
 	default:
-		pause += caughtUpLag
+		pause += copyback.CaughtUpLag
 		out = append(out, "this cluster accepts writes until the copy has caught up")
 	}
 	if p.local.hasOpenTransactions() {
@@ -226,9 +226,14 @@ func (b *backRun) awaitCopy(ctx context.Context, condition func(*partitionReport
 	if all.all(condition) {
 		return true, all.lag().RecordsBehind, nil
 	}
-	_, syncErr := b.prepareTopics(ctx)
+	plan, syncErr := b.prepareTopics(ctx)
+	if plan != nil {
+		if err := b.checkAccess(plan, (*backTopic).isUnfinished); err != nil {
+			syncErr = errors.Join(syncErr, copying.Stopped(err))
+		}
+	}
 	for deadline := b.now().Add(backPeriod); !all.all(condition) && b.now().Before(deadline); all = b.gather(ctx) {
-		if !b.wait(ctx, backInterval, nil) {
+		if !b.node().Wait(ctx, copyback.PollInterval, nil) {
 			return false, -1, ctx.Err()
 		}
 	}
@@ -241,7 +246,7 @@ func (b *backRun) awaitCopy(ctx context.Context, condition func(*partitionReport
 	for _, p := range all.Partitions {
 		switch err := fmt.Errorf("%s: %s", p.topicPartition(), p.Error); {
 		case p.State == wire.LinkStopped:
-			errs = append(errs, stoppedError{err})
+			errs = append(errs, copying.Stopped(err))
 		case p.Error != "":
 			errs = append(errs, err)
 		}
@@ -267,7 +272,7 @@ func (b *backRun) planReturn(ctx context.Context, rejecting bool) (*backPlan, er
 	}
 	err = p.returnErr()
 	if err != nil {
-		return nil, stoppedError{err}
+		return nil, copying.Stopped(err)
 	}
 	return p, b.prepareSource(ctx, p)
 }
@@ -288,7 +293,7 @@ func (b *backRun) catchUp(ctx context.Context) (remaining int64, _ error) {
 	b.logStep("caught up")
 	err = b.update(ctx, func() {
 		if b.isCopying() && !isGoingBack(&b.link) {
-			b.link.Deadline = controller.GoingBackDeadline
+			b.setPhase(wire.ReturnRejecting)
 			b.registerTopics(b.Quorum.Image())
 		}
 	})
@@ -304,7 +309,7 @@ var errCounting = errors.New("the groups' offsets are being translated")
 // finish performs the steps from 3 on, or as many as fit into a request. It returns the number of offsets that remain, or -1.
 func (b *backRun) finish(ctx context.Context) (remaining int64, _ error) {
 	if !b.isCopying() { // release 0.8.0 has begun the return, or the cluster was restored
-		b.record.Copying = copyingToken(b.Quorum.Image())
+		b.setPhase(wire.ReturnRejecting)
 		return -1, b.store(ctx)
 	}
 	err := b.endTransactions(ctx)
@@ -322,7 +327,7 @@ func (b *backRun) finish(ctx context.Context) (remaining int64, _ error) {
 	if p.remaining() > 0 || p.counting {
 		return p.remaining(), errCounting
 	}
-	err = errors.Join(b.noteLeftOffsets(ctx, p), b.setOffsets(ctx, p))
+	err = b.setOffsets(ctx, p)
 	b.notes = append(b.notes, p.notes...)
 	if err != nil {
 		return 0, err
@@ -332,8 +337,7 @@ func (b *backRun) finish(ctx context.Context) (remaining int64, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	b.record.stopCopying()
-	b.record.Done = true
+	b.setPhase(wire.ReturnComplete)
 	b.record.Relaxed = nil
 	return 0, b.store(ctx)
 }
@@ -344,19 +348,19 @@ func (b *backRun) result(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	commands, err := b.changeCommands(ctx)
+	commands, err := b.changeCommands(ctx, "run these commands ")
 	if err != nil {
 		return nil, wrapError("the source has all records and offsets, but the configs, ACLs and users could not be compared", err)
 	}
 	return commandResponse(r, slices.Concat([]string{
-		fmt.Sprintf("the source has received %d records and the groups' offsets, and both are verified. This cluster rejects writes", records), offsetsDiffer,
+		fmt.Sprintf("the source has received %d records and the groups' offsets. This cluster rejects writes", records), offsetsDiffer,
 	}, commands)...), nil
 }
 
 // checkUnchanged returns the number of copied records, or an error if a log has grown since. A node of release 0.7.0 accepts writes.
 func (b *backRun) checkUnchanged(ctx context.Context) (records int64, _ error) {
 	var local *localCluster
-	var marks map[topicPartition]*copyMark
+	var marks map[topicPartition]*copyback.Mark
 	err := b.retry(ctx, settleTimeout, func() (err error) {
 		local, err = b.readLocal(ctx, false)
 		if err == nil {
@@ -368,9 +372,9 @@ func (b *backRun) checkUnchanged(ctx context.Context) (records int64, _ error) {
 		return 0, wrapError("the copy was complete, but this cluster cannot be checked for later writes, which needs release 0.8.0 on all brokers", err)
 	}
 	var grown []string
-	for _, t := range returningTopics(local.image) {
+	for _, t := range copyback.Topics(local.image) {
 		for i := range int32(len(t.Partitions)) {
-			log := local.logs[topicPartition{t.Name, i}]
+			log := local.logs[topicPartition{Topic: t.Name, Partition: i}]
 			next := max(log.Start, b.switched.sharedBoundary(t.ID, i).End)
 			if mark := marks[log.topicPartition]; mark != nil {
 				next = max(next, mark.Next)

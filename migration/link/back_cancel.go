@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 // cancel serves `link back --cancel`. It needs the source only to restore its configs.
@@ -41,11 +42,7 @@ func (b *backRun) forgetConfigs() {
 
 // stop ends the copying and the rejection of writes. The source's configs can be restored afterwards.
 func (b *backRun) stop(ctx context.Context) error {
-	err := b.update(ctx, func() {
-		b.link.Deadline = 0
-		b.record.Done = false
-		b.record.stopCopying()
-	})
+	err := b.update(ctx, func() { b.setPhase(wire.ReturnIdle) })
 	if err == nil && len(b.record.Relaxed) > 0 {
 		env.Sleep(ctx, b.Env.Clock, configDelay) // for the last batches
 		err = b.reload()

@@ -1,10 +1,9 @@
 package link
 
-// Like `import back`, `link back` only prints the changes of configs, ACLs, users and quotas, as Kafka's commands.
+// Like `import back`, `link back` prints the changes of configs, ACLs, users and quotas, as Kafka's commands.
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,18 +11,18 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/migration/kafkaimport"
-	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
 )
 
-// changeCommands compares this cluster's metadata with a copy that has the source's values, wherever the link has copied those.
-func (b *backRun) changeCommands(ctx context.Context) ([]string, error) {
+// changeCommands compares this cluster's metadata with a copy that has the source's values, wherever the link has copied those. lead begins
+// the line before the commands.
+func (b *backRun) changeCommands(ctx context.Context, lead string) ([]string, error) {
 	now := b.Quorum.Image()
 	configs, deleted, configsErr := b.copiedConfigs(ctx, now)
-	rules, rulesErr := b.sourceRules(ctx, now)
-	users, usersErr := b.sourceUsers(ctx, now)
-	if err := errors.Join(configsErr, rulesErr, usersErr); err != nil {
+	quotas, quotasErr := b.sourceQuotas(ctx, now)
+	access, accessErr := b.readAccess(ctx)
+	if err := errors.Join(configsErr, quotasErr, accessErr); err != nil {
 		return nil, err
 	}
 	events := slices.DeleteFunc(now.Events(), func(event controller.Event) bool {
@@ -31,11 +30,9 @@ func (b *backRun) changeCommands(ctx context.Context) ([]string, error) {
 		case *controller.ConfigChanged:
 			_, replaced := configs[e.Resource]
 			return replaced || e.Resource.Kind == controller.OriginConfig
-		case *controller.ACLAdded:
-			return b.copies("acls")
 		case *controller.QuotaChanged:
 			return b.copies("quotas")
-		case *controller.ScramSet, *controller.LinkChanged:
+		case *controller.LinkChanged:
 			return true
 		}
 		return false
@@ -45,7 +42,7 @@ func (b *backRun) changeCommands(ctx context.Context) ([]string, error) {
 			events = append(events, &controller.ConfigChanged{Resource: resource, Key: key, Value: &value})
 		}
 	}
-	there, _, err := controller.NewImage().Replay(slices.Concat(events, rules, users))
+	there, _, err := controller.NewImage().Replay(slices.Concat(events, quotas))
 	if err == nil {
 		there, err = kafkaimport.WithOrigin(there)
 	}
@@ -60,15 +57,26 @@ func (b *backRun) changeCommands(ctx context.Context) ([]string, error) {
 	}
 	var out []string
 	if len(deleted) > 0 {
-		out = append(out, "the source keeps these topics, which were deleted here: "+listOf(deleted))
+		out = append(out, "the source keeps these topics, which were created there or deleted here: "+listOf(deleted))
 	}
-	if commands := kafkaimport.Changes(there, now); len(commands) > 0 {
-		out = slices.Concat(out, []string{"run these commands to give the source this cluster's configs, ACLs, users and quotas:"}, commands)
+	commands := kafkaimport.Changes(there, now)
+	for _, c := range access.changes {
+		switch {
+		case !c.onlyThere:
+			commands = append(commands, c.command)
+		case c.acl != nil:
+			out = append(out, "warning: only the source has the ACL "+c.acl.String())
+		default:
+			out = append(out, fmt.Sprintf("warning: only the source has %v credentials for the user %s", c.user.Mechanism, c.user.Name))
+		}
+	}
+	if len(commands) > 0 {
+		out = slices.Concat(out, []string{lead + "to give the source this cluster's configs, ACLs, users and quotas:"}, commands)
 	}
 	return out, nil
 }
 
-// copiedConfigs returns the configs that the link would copy now, and the switched topics that only the source has.
+// copiedConfigs returns the configs that the link would copy now, and the selected topics that only the source has.
 func (b *backRun) copiedConfigs(ctx context.Context, now *controller.Image) (configs map[controller.ConfigResource]map[string]string, deleted []string, _ error) {
 	m, err := b.metadata(ctx, nil)
 	if err != nil {
@@ -78,9 +86,9 @@ func (b *backRun) copiedConfigs(ctx context.Context, now *controller.Image) (con
 	for _, there := range m.Topics {
 		name := textOf(there.Topic)
 		switch t, exists := now.Topic(name); {
-		case exists && returns(t):
+		case exists && copyback.Returns(t):
 			topics = append(topics, controller.MirrorTopic{Name: name})
-		case !exists && b.switched.Names[kafkaproto.TopicID(there.TopicID).String()] != "":
+		case !exists && !there.IsInternal && b.topics.selects(name):
 			deleted = append(deleted, name)
 		}
 	}
@@ -118,7 +126,7 @@ func (b *backRun) withoutEquivalents(now *controller.Image, topic string, there 
 	here := now.Config(controller.TopicConfig, topic)
 	maps.DeleteFunc(there, func(name, value string) bool {
 		_, set := here[name]
-		return !set && value == b.localConfig(now, topic, name)
+		return !set && value == b.node().TopicConfig(now, topic, name)
 	})
 	for name, value := range here {
 		if _, set := there[name]; !set && !isPortable(name) && !config.DelaysDelivery(name) {
@@ -135,51 +143,20 @@ func (b *backRun) explicitDefaults(now *controller.Image, there map[controller.C
 		for name := range set {
 			_, overridden := now.Config(resource.Kind, resource.Name)[name]
 			if resource.Kind == controller.TopicConfig && !overridden && isPortable(name) {
-				events = append(events, &controller.ConfigChanged{Resource: resource, Key: name, Value: new(b.localConfig(now, resource.Name, name))})
+				events = append(events, &controller.ConfigChanged{Resource: resource, Key: name, Value: new(b.node().TopicConfig(now, resource.Name, name))})
 			}
 		}
 	}
 	return events
 }
 
-// sourceRules omits the ACLs and quotas that the source has got since the switch, such as those for this command.
-func (b *backRun) sourceRules(ctx context.Context, now *controller.Image) (events []controller.Event, _ error) {
-	r, err := b.readRules(ctx)
-	wasCopied := func(hash int64) bool {
-		_, found := slices.BinarySearch(b.link.Seen, hash)
-		return found
-	}
-	for i := range r.acls {
-		if a := &r.acls[i]; wasCopied(hashOfACL(a)) || now.Rules().Has(a) {
-			added := &controller.ACLAdded{ACL: *a}
-			binary.BigEndian.PutUint64(added.ID[:], uint64(i+1))
-			events = append(events, added)
-		}
-	}
-	for q, value := range r.quotas {
-		if wasCopied(q.hash()) || now.Quotas().Limit(q.kind, q.entity) != 0 {
+// sourceQuotas omits the quotas that only the source has had, such as those for this command.
+func (b *backRun) sourceQuotas(ctx context.Context, now *controller.Image) (events []controller.Event, _ error) {
+	quotas, err := b.readQuotas(ctx)
+	for q, value := range quotas {
+		if b.wasShared(q.hash()) || now.Quotas().Limit(q.kind, q.entity) != 0 {
 			events = append(events, &controller.QuotaChanged{Entity: q.entity, Name: q.kind.String(), Value: value})
 		}
 	}
-	return events, err
+	return events, explainUnreadable(nil, err)
 }
-
-// sourceUsers omits the users that this cluster has never had. A credential that both clusters had before the switch counts as
-// unchanged, even if its passwords differ: each may have its own administrator.
-func (b *backRun) sourceUsers(ctx context.Context, now *controller.Image) (events []controller.Event, _ error) {
-	users, err := b.readUsers(ctx)
-	for u := range users {
-		here := now.ScramCredential(u.Name, u.Mechanism)
-		there := &controller.ScramSet{User: u, Credential: security.ScramCredential{Salt: []byte("unknown")}}
-		switch then, existed := b.switched.Users[userKey(u)]; {
-		case here == nil && (!existed || u.Name == b.user):
-			continue
-		case here != nil && existed && then == hashOfCredential(u, here):
-			there.Credential = *here
-		}
-		events = append(events, there)
-	}
-	return events, err
-}
-
-func userKey(u controller.ScramUser) string { return fmt.Sprint(int(u.Mechanism), " ", u.Name) }

@@ -3,6 +3,7 @@ package link_test
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +35,7 @@ func (c *cluster) awaitHealthyCopy() {
 		if err != nil {
 			return err
 		}
-		if l := resp.Links[0]; l.Partitions == 0 || l.LinkLag != (wire.LinkLag{Partitions: l.Partitions}) || len(l.Problems) > 0 {
+		if l := resp.Links[0]; l.Partitions == 0 || !reflect.DeepEqual(l.LinkLag, wire.LinkLag{Partitions: l.Partitions}) || len(l.Problems) > 0 {
 			return fmt.Errorf("%+v", l)
 		}
 		return nil

@@ -1,28 +1,28 @@
 package link
 
-// How `link back` sets the groups' offsets at the source.
+// Which groups `link back` returns, and the requests that translate and set their offsets. back_offsets.go decides what is written.
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
+	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
 )
 
 // planReaders collects the offsets of the groups that go back, by partition.
 func (b *backRun) planReaders(_ context.Context, p *backPlan) error {
-	for _, groups := range []map[string][]offset{p.local.consumers, p.local.shares} {
-		for group, offsets := range groups {
-			for _, o := range offsets {
-				if part := p.partition(o.topicPartition); part != nil && b.groups.selects(group) {
-					part.readers = append(part.readers, o.Offset)
-				}
+	for group, offsets := range p.local.groups() {
+		for _, o := range offsets {
+			if part := p.partition(o.topicPartition); part != nil && b.groups.selects(group) {
+				part.readers = append(part.readers, o.Offset)
 			}
 		}
 	}
@@ -66,7 +66,9 @@ func (b *backRun) planGroups(ctx context.Context, p *backPlan) error {
 		return err
 	}
 	var active, onlyThere []string
+	p.aging = map[string]bool{}
 	for _, g := range list.Groups {
+		p.aging[g.Group] = g.ProtocolType != "" && (g.GroupType == "" || strings.EqualFold(g.GroupType, "classic"))
 		if len(p.local.consumers[g.Group])+len(p.local.shares[g.Group]) == 0 && b.groups.selects(g.Group) {
 			onlyThere = append(onlyThere, g.Group)
 		}
@@ -95,10 +97,9 @@ func (p *backPlan) partition(at topicPartition) *backPartition {
 
 // checkGroupACLs commits an offset for a partition that cannot exist. The source authorizes the group first.
 func (b *backRun) checkGroupACLs(ctx context.Context, p *backPlan) error {
-	groups := maps.Clone(p.local.consumers)
-	maps.Copy(groups, p.local.shares)
+	groups := p.local.groups()
 	return forEach(slices.Sorted(maps.Keys(groups)), func(group string) error {
-		probe := offset{topicPartition: topicPartition{groups[group][0].Topic, math.MaxInt32}}
+		probe := offset{topicPartition: topicPartition{Topic: groups[group][0].Topic, Partition: math.MaxInt32}}
 		codes, err := b.commit(ctx, p, group, []offset{probe})
 		if err != nil {
 			return b.groupReader().coordinatorError(err)
@@ -111,85 +112,41 @@ func (b *backRun) checkGroupACLs(ctx context.Context, p *backPlan) error {
 }
 
 // noteLeftOffsets warns of offsets that a returning group has only at the source, because they were deleted here.
-func (b *backRun) noteLeftOffsets(ctx context.Context, p *backPlan) error {
-	stored, err := b.groupReader().readOffsets(ctx, slices.Collect(maps.Keys(p.local.consumers)))
+func (p *backPlan) noteLeftOffsets() {
 	var left []string
-	for group, offsets := range stored {
-		here := map[topicPartition]bool{}
-		for _, o := range p.local.consumers[group] {
-			here[o.topicPartition] = true
-		}
-		for _, o := range offsets {
-			if !here[o.topicPartition] && p.partition(o.topicPartition) != nil {
-				left = append(left, group+" in "+o.Topic)
+	for _, g := range p.groups {
+		for _, o := range without(g.there, p.local.consumers[g.name]) {
+			if len(p.local.consumers[g.name]) > 0 && p.partition(o.topicPartition) != nil {
+				left = append(left, g.name+" in "+o.Topic)
 			}
 		}
 	}
 	if len(left) > 0 {
 		p.note("warning: the source keeps offsets that these groups lack here: %s: if the groups should start there by auto.offset.reset, delete those offsets", listOf(left))
 	}
-	return err
 }
 
-// setOffsets sets the groups' offsets. With a partial plan, it omits those that cannot be translated yet.
-func (b *backRun) setOffsets(ctx context.Context, p *backPlan) error {
-	reader := b.groupReader()
-	return errors.Join(
-		b.setGroups(ctx, p, p.local.consumers, reader.readOffsets, b.commit),
-		b.setGroups(ctx, p, p.local.shares, reader.readShareOffsets, b.alterShareOffsets))
-}
-
-// setGroups writes the translated offsets that differ at the source. It reads the final ones again.
-func (b *backRun) setGroups(ctx context.Context, p *backPlan, local map[string][]offset,
-	read func(context.Context, []string) (map[string][]offset, error),
-	write func(context.Context, *backPlan, string, []offset) ([]int16, error)) error {
-	wanted := map[string][]offset{}
-	for group, offsets := range local {
-		for _, o := range offsets {
-			part := p.partition(o.topicPartition)
-			if part.positions == nil && !p.partial {
-				return fmt.Errorf("the leader of %s has not translated its offsets yet", part)
-			}
-			if p.partial && (part.positions == nil || !part.listed) {
-				continue
-			}
-			o.Offset = part.translate(o.Offset)
-			o.Epoch = -1 // this cluster's leader epochs mean nothing there
-			wanted[group] = append(wanted[group], o)
+// checkRenewalACLs objects to a return unless the link may delete the groups that it must renew.
+func (b *backRun) checkRenewalACLs(ctx context.Context, p *backPlan) error {
+	req := &kmsg.DescribeGroupsRequest{IncludeAuthorizedOperations: true}
+	for _, g := range p.groups {
+		if p.aging[g.name] {
+			req.Groups = append(req.Groups, g.name)
 		}
 	}
-	differing := func() (groups []string, err error) {
-		stored, err := read(ctx, slices.Collect(maps.Keys(wanted)))
-		for group, offsets := range wanted {
-			has := map[offset]bool{}
-			for _, o := range stored[group] {
-				has[o] = true
-			}
-			if slices.ContainsFunc(offsets, func(o offset) bool { return !has[o] }) {
-				groups = append(groups, group)
-			}
-		}
-		return groups, err
+	if len(req.Groups) == 0 {
+		return nil
 	}
-	groups, _ := differing() // an unreadable group is written
-	err := forEach(groups, func(group string) error {
-		if b.isOutdated() { // a later run may have set newer offsets
-			return p.tolerate(kafkaproto.ErrInvalidUpdateVersion)
-		}
-		codes, err := write(ctx, p, group, wanted[group])
-		for _, code := range slices.Compact(slices.Sorted(slices.Values(codes))) {
-			err = errors.Join(err, b.rejection(code, nil, "Read", "--group "+group))
-		}
-		return err
-	})
-	if err != nil || p.partial {
+	resp, err := req.RequestWith(ctx, b.source)
+	if err != nil {
 		return err
 	}
-	groups, err = differing()
-	if err == nil && len(groups) > 0 {
-		return fmt.Errorf("the source does not return the offsets that were set for %s", listOf(groups))
+	if slices.ContainsFunc(resp.Groups, func(g kmsg.DescribeGroupsResponseGroup) bool {
+		return lacks(g.AuthorizedOperations, kmsg.ACLOperationDelete)
+	}) {
+		p.beforeReturn.object(wrapError("the source would expire the returned offsets early", b.denied("Delete", "--group '*'")))
 	}
-	return err
+	return nil
 }
 
 // commit returns the error codes of the response. offsets must be grouped by topic.
@@ -199,7 +156,11 @@ func (b *backRun) commit(ctx context.Context, p *backPlan, group string, offsets
 		req.Group = group
 		for i, o := range chunk {
 			if i == 0 || chunk[i-1].Topic != o.Topic {
-				req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: o.Topic, TopicID: p.byName[o.Topic].there.TopicID})
+				id, err := b.sourceTopicID(ctx, p, o.Topic)
+				if err != nil {
+					return nil, err
+				}
+				req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: o.Topic, TopicID: id})
 			}
 			t := &req.Topics[len(req.Topics)-1]
 			t.Partitions = append(t.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: &o.Metadata})
@@ -215,6 +176,17 @@ func (b *backRun) commit(ctx context.Context, p *backPlan, group string, offsets
 		}
 	}
 	return codes, nil
+}
+
+func (b *backRun) sourceTopicID(ctx context.Context, p *backPlan, topic string) (kafkaproto.TopicID, error) {
+	if t := p.byName[topic]; t != nil {
+		return t.there.TopicID, nil
+	}
+	m, err := b.metadata(ctx, []string{topic})
+	if err != nil || len(m.Topics) == 0 {
+		return kafkaproto.TopicID{}, err
+	}
+	return m.Topics[0].TopicID, nil
 }
 
 // alterShareOffsets is commit for a share group. The source delivers all records from the start offsets on.
@@ -238,4 +210,44 @@ func (b *backRun) alterShareOffsets(ctx context.Context, _ *backPlan, group stri
 		}
 	}
 	return append(codes, resp.ErrorCode), nil
+}
+
+// planPositions sets the positions of the partitions that have groups, as far as their leaders know them.
+func (b *backRun) planPositions(ctx context.Context, p *backPlan) error {
+	if !b.record.copiesIn(p.local.image) {
+		return nil
+	}
+	byLeader := map[int32][]copyback.PositionQuery{}
+	for _, t := range p.topics {
+		for i, part := range t.partitions {
+			if len(part.readers) > 0 {
+				leader := t.Partitions[i].Leader
+				byLeader[leader] = append(byLeader[leader], copyback.PositionQuery{TopicPartition: part.topicPartition, There: t.there.TopicID, Offsets: part.readers})
+			}
+		}
+	}
+	var mu sync.Mutex
+	err := forEach(unfencedBrokers(p.local.image), func(id int32) error {
+		queries := byLeader[id]
+		resp, err := callNode[copyback.Positions](ctx, b.source, id, opBackPositions, request{Positions: queries})
+		mu.Lock()
+		defer mu.Unlock()
+		p.counting = p.counting || resp.Counting
+		for i, positions := range resp.Positions[:min(len(queries), len(resp.Positions))] {
+			if len(positions) == len(queries[i].Offsets) {
+				p.partition(queries[i].TopicPartition).positions = positions
+			}
+		}
+		return err
+	})
+	return p.tolerate(err)
+}
+
+// servePositions serves opBackPositions.
+func (s *Service) servePositions(ctx context.Context, r *request) (any, error) {
+	_, run, err := s.find(ctx, r.Name)
+	if err != nil {
+		return nil, err
+	}
+	return run.back.Translate(ctx, r.Positions), nil
 }

@@ -8,16 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -25,78 +23,9 @@ import (
 type localBroker struct{ *Service }
 
 func (l localBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	conn := localConnection{Service: l.Service}
-	defer conn.close()
+	conn := copyback.Local{Dial: l.DialLocal}
+	defer conn.Close()
 	return conn.Request(ctx, req)
-}
-
-// localConnection is like localBroker, but keeps its connection. It serves one goroutine.
-type localConnection struct {
-	*Service
-	nc   net.Conn
-	conn *rawconn.Conn
-}
-
-// localVersions are the versions of its requests. Any other has version 0.
-var localVersions = map[kmsg.Key]int16{kmsg.Fetch: 13, kmsg.ListOffsets: 7, kmsg.OffsetFetch: 8, kmsg.ListGroups: 5, kmsg.InitProducerID: 4}
-
-func (l *localConnection) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if l.DialLocal == nil {
-		return nil, errors.New("the link cannot connect to its own broker")
-	}
-	if l.nc == nil {
-		nc, err := l.DialLocal()
-		if err != nil {
-			return nil, err
-		}
-		l.nc = nc
-		l.conn = rawconn.New(nc, nc, rawconn.Options{ClientID: kafkaproto.LinkClient, MaxResponseBytes: extension.Link.MaxRequestBytes})
-	}
-	nc := l.nc
-	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-	req.SetVersion(localVersions[kmsg.Key(req.Key())])
-	resp := req.ResponseKind()
-	err := l.conn.RoundTrip(req, resp)
-	if err != nil {
-		l.close()
-		return nil, err
-	}
-	return resp, nil
-}
-
-func (l *localConnection) close() {
-	if l.nc != nil {
-		_ = l.nc.Close()
-		l.nc = nil
-	}
-}
-
-// scan passes the batches that have offsets in [from, to) to visit, as batchesOf does. to must not exceed the last stable offset.
-func (l *localConnection) scan(ctx context.Context, id kafkaproto.TopicPartition, from, to int64, visit func(kafkaproto.Batch, bool) error) error {
-	for bytes := int32(minReadBytes); from < to; bytes = min(2*bytes, lostBytes) {
-		got, err := l.fetchPartition(ctx, l, id, from, bytes, true)
-		if err != nil {
-			return err
-		}
-		if got.ErrorCode != 0 {
-			return kafkaproto.ErrorForCode(got.ErrorCode)
-		}
-		before := from
-		for batch, committed := range batchesOf(got) {
-			if int64(batch.BaseOffset()) >= to {
-				return nil
-			}
-			err := visit(batch, committed)
-			if err != nil {
-				return err
-			}
-			from = int64(batch.NextOffset())
-		}
-		if from <= before {
-			return fmt.Errorf("offset %d is not readable yet", from)
-		}
-	}
-	return nil
 }
 
 // localState is the response to opBackReport.
@@ -124,7 +53,7 @@ func (s *Service) reportForBack(ctx context.Context, r *request) (any, error) {
 	if s.Quorum.Image().GoingBack() {
 		endsOf = partition.Mirror.FinalEnds
 	}
-	s.forEachLedPartition(slices.Collect(s.Quorum.Image().Topics()), func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
+	s.node().ForEachLed(slices.Collect(s.Quorum.Image().Topics()), func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		open := len(m.OpenTransactions()) > 0
 		ends, err := endsOf(m)
 		if err == nil {
@@ -157,6 +86,13 @@ type localCluster struct {
 	consumers, shares map[string][]offset
 }
 
+// groups returns the offsets of the groups of all types.
+func (c *localCluster) groups() map[string][]offset {
+	all := maps.Clone(c.consumers)
+	maps.Copy(all, c.shares)
+	return all
+}
+
 // readLocal returns what it has seen, with an error unless that is every partition, and with groups, every group.
 func (b *backRun) readLocal(ctx context.Context, groups bool) (*localCluster, error) {
 	c := &localCluster{b.Quorum.Image(), map[topicPartition]localLog{}, map[string][]offset{}, map[string][]offset{}}
@@ -173,13 +109,13 @@ func (b *backRun) readLocal(ctx context.Context, groups bool) (*localCluster, er
 		return err
 	})
 	if err != nil {
-		return c, errors.New(summary(lines(err))) // never a stoppedError
+		return c, errors.New(summary(lines(err))) // never marked as stopped
 	}
 	b.CatchUp(ctx)
 	now := b.Quorum.Image()
 	for t := range c.image.Topics() {
 		for _, p := range t.Partitions {
-			at := topicPartition{t.Name, int32(p.ID)}
+			at := topicPartition{Topic: t.Name, Partition: int32(p.ID)}
 			current, exists := now.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
 			if _, reported := c.logs[at]; !reported || !exists || current.LeaderEpoch != p.LeaderEpoch { // a group may have moved unseen
 				return c, fmt.Errorf("%s has no stable leader in this cluster", at)

@@ -11,6 +11,9 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // waiver selects the topics that may return without their deleted records.
@@ -68,7 +71,20 @@ func (b *backRun) planLosses(_ context.Context, p *backPlan) error {
 	b.checkDeletedHere(p, readers)
 	b.checkDeletedThere(p, readers)
 	p.noteRestamped()
+	b.noteCompacted(p)
 	return nil
+}
+
+func (b *backRun) noteCompacted(p *backPlan) {
+	compacted := losses{}
+	for _, t := range p.topics {
+		if copied := b.copyOf(t); copied != nil && copied.Compacted && !strings.Contains(b.node().TopicConfig(p.local.image, t.Name, "cleanup.policy"), "compact") {
+			compacted[t.Name] = ""
+		}
+	}
+	if len(compacted) > 0 {
+		p.note("warning: the source may lack records that it has compacted before cleanup.policy was changed there, in %s: %s", compacted, copyback.CopyWholeTopic)
+	}
 }
 
 func (p *backPlan) noteRestamped() {
@@ -95,17 +111,15 @@ type topicReaders map[string]map[int32]int64
 // readers returns the groups of all types, by topic.
 func (p *backPlan) readers() map[string]topicReaders {
 	all := map[string]topicReaders{}
-	for _, groups := range []map[string][]offset{p.local.consumers, p.local.shares} {
-		for group, offsets := range groups {
-			for _, o := range offsets {
-				if all[o.Topic] == nil {
-					all[o.Topic] = topicReaders{}
-				}
-				if all[o.Topic][group] == nil {
-					all[o.Topic][group] = map[int32]int64{}
-				}
-				all[o.Topic][group][o.Partition] = o.Offset
+	for group, offsets := range p.local.groups() {
+		for _, o := range offsets {
+			if all[o.Topic] == nil {
+				all[o.Topic] = topicReaders{}
 			}
+			if all[o.Topic][group] == nil {
+				all[o.Topic][group] = map[int32]int64{}
+			}
+			all[o.Topic][group][o.Partition] = o.Offset
 		}
 	}
 	return all
@@ -174,8 +188,8 @@ func (b *backRun) checkDeletedThere(p *backPlan, readers map[string]topicReaders
 		if !slices.ContainsFunc(t.partitions, func(part *backPartition) bool { return part.sourceHasDeleted(0) }) {
 			continue
 		}
-		configured := func(key string) string { return b.localConfig(p.local.image, t.Name, key) }
-		if strings.Contains(configured("cleanup.policy"), "delete") && min(limit(configured("retention.ms")), limit(configured("retention.bytes"))) < math.MaxInt64 {
+		configured := func(key string) string { return b.node().TopicConfig(p.local.image, t.Name, key) }
+		if strings.Contains(configured("cleanup.policy"), "delete") && min(copying.Limit(configured("retention.ms")), copying.Limit(configured("retention.bytes"))) < math.MaxInt64 {
 			expiring[t.Name] = ""
 		} else {
 			kept[t.Name] = ""
@@ -183,7 +197,7 @@ func (b *backRun) checkDeletedThere(p *backPlan, readers map[string]topicReaders
 		var behind []string
 		for group, offsets := range readers[t.Name] {
 			for index, at := range offsets {
-				if part := p.partition(topicPartition{t.Name, index}); part != nil && b.groups.selects(group) && part.sourceHasDeleted(at) {
+				if part := p.partition(topicPartition{Topic: t.Name, Partition: index}); part != nil && b.groups.selects(group) && part.sourceHasDeleted(at) {
 					behind = append(behind, group)
 				}
 			}
@@ -196,11 +210,9 @@ func (b *backRun) checkDeletedThere(p *backPlan, readers map[string]topicReaders
 	if len(expiring) > 0 {
 		p.note("warning: %s, in %s", cause, expiring)
 	}
-	b.objectToLosses(p, cause, kept, copyWholeTopic)
-	b.objectToLosses(p, "the source has deleted records which groups have not read", unread, copyWholeTopic)
+	b.objectToLosses(p, cause, kept, copyback.CopyWholeTopic)
+	b.objectToLosses(p, "the source has deleted records which groups have not read", unread, copyback.CopyWholeTopic)
 }
-
-const copyWholeTopic = "if you delete the topic there, the link copies all that this cluster has of it"
 
 // sourceHasDeleted reports whether the source has deleted any of the records that this cluster has from an offset on.
 func (p *backPartition) sourceHasDeleted(from int64) bool {
@@ -213,5 +225,5 @@ func (p *backPartition) sourceHasDeleted(from int64) bool {
 		return false
 	}
 	earlierCopies := max(0, m.Records-(m.Next-from)) // at least
-	return max(p.position(from), m.first()+earlierCopies) < min(p.start, m.At)
+	return max(p.position(from), m.FirstCopy()+earlierCopies) < min(p.start, m.At)
 }

@@ -3,6 +3,7 @@ package link_test
 // What changes in either cluster while the link copies back.
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -167,4 +168,80 @@ func TestRetentionWarningForATopicThatTheSourceLacks(t *testing.T) {
 	must(t, err)
 	must(t, c.local.ProduceSync(c.context(), &kgo.Record{Topic: "new", Timestamp: time.Now().Add(-50 * time.Minute)}).FirstErr())
 	c.awaitDescribed("Expiring:1")
+}
+
+func TestTopicGetsAllReplicasWhileABrokerOfTheSourceIsDown(t *testing.T) {
+	t.Parallel()
+	source := startCluster(t, 3)
+	_, err := source.admin.CreateTopic(t.Context(), 1, 3, nil, topic)
+	must(t, err)
+	c := startCluster(t, 1)
+	c.linkTo(source, cli.LinkSettings{Replicas: 1})
+	c.switchover()
+	c.startCopying()
+	must(t, source.Node(3).Stop(c.context()))
+	testwait.NoError(t, func() error {
+		m, err := source.admin.Metadata(kadm.WithAuthorizedOps(c.context()))
+		return errors.Join(err, equal(len(m.Brokers), 2))
+	})
+	c.createTopic("new")
+	testwait.NoError(t, func() error { return source.has("new", true, "") })
+	topics, err := source.admin.ListTopics(t.Context(), "new")
+	must(t, errors.Join(err, equal(len(topics["new"].Partitions[0].Replicas), 3)))
+}
+
+func TestChangeOfTheCleanupPolicyPausesTheTopic(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, "cleanup.policy=compact")
+	source.createTopics("other")
+	c, _ := startSwitched(source, embedded.Options{})
+	c.produce(c.local, "b=1")
+	c.startCopying()
+	source.awaitCommitted("a=0 b=1")
+	c.setConfig("cleanup.policy", "delete")
+	c.produce(c.local, "b=2")
+	c.produceTo("other", "later")
+	testwait.NoError(t, func() error { return source.has("other", true, "later") })
+	c.awaitDescribed("cleanup.policy=delete")
+	must(t, source.has(topic, true, "a=0 b=1"))
+
+	source.setConfig("cleanup.policy", "delete")
+	c.back(cli.LinkRequest{}, "may lack records that it has compacted")
+	must(t, source.has(topic, true, "a=0 b=1 b=2"))
+}
+
+// A record also exceeds the limit if the copy compresses it less than its producer did.
+func TestRecordAboveTheLimitOfBothClustersReturns(t *testing.T) {
+	t.Parallel()
+	source := startSource(t, "max.message.bytes=10000")
+	c, _ := startSwitched(source, embedded.Options{})
+	c.setConfig("max.message.bytes", "100000")
+	testwait.NoError(t, func() error {
+		return c.local.ProduceSync(c.context(), &kgo.Record{Value: make([]byte, 50_000)}).FirstErr()
+	})
+	c.setConfig("max.message.bytes", "10000")
+	c.back(cli.LinkRequest{}, "received 1 records")
+	sameRecords(t, source.consume(topic, 0, 2), c.consume(topic, 0, 2))
+	source.awaitConfig("max.message.bytes", "10000")
+}
+
+func TestSecondMigrationReusesTheCluster(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	source.commit("readers", 0)
+	c, _ := startSwitched(source, embedded.Options{})
+	for range 5 {
+		c.commit("readers", 1)
+	}
+	c.back(cli.LinkRequest{})
+	source.produce(source.local, "b=1")
+	source.commit("readers", 2)
+	c.accepts(deleteLink)
+	_, err := c.admin.DeleteTopic(t.Context(), topic)
+	must(t, err)
+
+	c.accepts(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()}, "__consumer_offsets remains from an earlier link")
+	c.switchover()
+	c.awaitCommitted("a=0 b=1")
+	c.awaitOffset("readers", 2)
 }

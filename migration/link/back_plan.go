@@ -12,6 +12,8 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -19,15 +21,19 @@ import (
 type backPlan struct {
 	findings
 	beforeReturn findings // objections that prevent only the return
-	// partial is set in a plan for the copying, which omits the marks and the losses, and what this cluster cannot report at the moment.
-	partial  bool
-	omitted  error         // why a partial plan lacks something of the source
-	duration time.Duration // of the planning
-	counting bool          // see positionResponse
-	local    *localCluster
-	brokers  []kmsg.MetadataResponseBroker // of the source
-	topics   []*backTopic
-	byName   map[string]*backTopic
+	// partial is set in a plan for the copying, which omits the losses, and what this cluster cannot report at the moment.
+	partial   bool
+	omitted   error         // why a partial plan lacks something of the source
+	duration  time.Duration // of the planning
+	counting  bool          // see positionResponse
+	local     *localCluster
+	brokers   []kmsg.MetadataResponseBroker // of the source
+	topics    []*backTopic
+	byName    map[string]*backTopic
+	access    *access // nil if the link skips ACLs, or a partial plan lacks it
+	groups    []*backGroup
+	conflicts []string        // the groups that have committed at the source
+	aging     map[string]bool // the source's groups that need backRun.renew
 	// spanning lists the producers whose transactions have continued here since a live switch, and are still open at the source.
 	spanning []int64
 }
@@ -48,19 +54,24 @@ type backPartition struct {
 	start, end int64
 	here       localLog
 	// shared is the partition's boundary at the switch. Below it, both clusters have the same offsets.
-	shared    boundary
-	mark      *copyMark // nil before the first batch
-	readers   []int64   // the groups' offsets, sorted
-	positions []int64   // of readers, from the partition's leader; nil if unknown
+	shared    copying.Boundary
+	mark      *copyback.Mark // nil before the first batch
+	readers   []int64        // the groups' offsets, sorted
+	positions []int64        // of readers, from the partition's leader; nil if unknown
 }
 
 // next returns the first offset that may have records to copy.
-func (p *backPartition) next() int64 { return firstUncopied(p.mark, p.shared, p.here.End) }
+func (p *backPartition) next() int64 { return copyback.FirstUncopied(p.mark, p.shared, p.here.End) }
 
 func (p *backPartition) remaining() int64 { return max(0, p.here.End-max(p.next(), p.here.Start)) }
 
 // isWritten reports whether the partition has had records that the source lacked at the switch.
 func (p *backPartition) isWritten() bool { return p.here.End > p.shared.End }
+
+// isLost reports whether the source lacks records that it had at the switch, or has received since.
+func (p *backPartition) isLost() bool {
+	return p.end < p.shared.End || (p.mark != nil && (p.mark.Lost || p.end < p.mark.At))
+}
 
 // position returns an offset of the source, below which it has no record that is at or above an offset of this cluster.
 func (p *backPartition) position(local int64) int64 {
@@ -69,7 +80,7 @@ func (p *backPartition) position(local int64) int64 {
 	}
 	at := p.shared.End
 	if p.mark != nil {
-		at = max(at, p.mark.position(local))
+		at = max(at, p.mark.Position(local))
 	}
 	if i, found := slices.BinarySearch(p.readers, local); found && p.positions != nil {
 		at = max(at, p.positions[i])
@@ -84,6 +95,10 @@ func (t *backTopic) exists() bool { return len(t.there.Partitions) > 0 }
 
 func (t *backTopic) isWritten() bool {
 	return slices.ContainsFunc(t.partitions, (*backPartition).isWritten)
+}
+
+func (t *backTopic) isUnfinished() bool {
+	return slices.ContainsFunc(t.partitions, func(p *backPartition) bool { return p.remaining() > 0 })
 }
 
 // unfinished returns the partitions that have records to copy.
@@ -157,7 +172,8 @@ func (b *backRun) plan(ctx context.Context) (*backPlan, error) {
 		return nil, err
 	}
 	p := &backPlan{local: local, byName: map[string]*backTopic{}}
-	err = p.run(ctx, b.planTopicsBack, b.planMarks, b.planOffsets, b.planConfigs, b.planTransactions, b.planReaders, b.planPositions, b.planLosses, b.planGroups)
+	err = p.run(ctx, b.planTopicsBack, b.planMarks, b.planOffsets, b.planConfigs, b.planTransactions, b.planReaders, b.planPositions, b.planLosses, b.planGroups,
+		b.planOwners, b.planAccess)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +193,7 @@ func (b *backRun) plan(ctx context.Context) (*backPlan, error) {
 func (b *backRun) planCopy(ctx context.Context) (*backPlan, error) {
 	local, _ := b.readLocal(ctx, true) // see tolerate
 	p := &backPlan{local: local, byName: map[string]*backTopic{}, partial: true}
-	err := p.run(ctx, b.planTopicsBack, b.planOffsets, b.planConfigs, b.planTransactions, b.planReaders, b.planPositions, b.planGroups)
+	err := p.run(ctx, b.planTopicsBack, b.planMarks, b.planOffsets, b.planConfigs, b.planTransactions, b.planReaders, b.planPositions, b.planGroups, b.planOwners, b.planAccess)
 	if err != nil {
 		return nil, err
 	}
@@ -194,9 +210,9 @@ func (p *backPlan) run(ctx context.Context, steps ...func(context.Context, *back
 	return nil
 }
 
-// objectIfStopped turns a stoppedError into an objection, and returns any other.
+// objectIfStopped turns an error that is marked as stopped into an objection, and returns any other.
 func (p *backPlan) objectIfStopped(err error) error {
-	if !isStopped(err) {
+	if !copying.IsStopped(err) {
 		return err
 	}
 	p.object(err)
@@ -207,7 +223,7 @@ func (b *backRun) planTopicsBack(ctx context.Context, p *backPlan) error {
 	req := kmsg.NewPtrMetadataRequest()
 	req.IncludeTopicAuthorizedOperations = true
 	req.Topics = []kmsg.MetadataRequestTopic{}
-	for _, t := range returningTopics(p.local.image) {
+	for _, t := range copyback.Topics(p.local.image) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t.Name})
 	}
 	m, err := req.RequestWith(ctx, b.source)
@@ -242,7 +258,7 @@ func (b *backRun) planTopicsBack(ctx context.Context, p *backPlan) error {
 func (b *backRun) planTopic(p *backPlan, t *controller.Topic, there *kmsg.MetadataResponseTopic) *backTopic {
 	topic := &backTopic{Topic: t, there: there}
 	for i := range int32(len(t.Partitions)) {
-		at := topicPartition{t.Name, i}
+		at := topicPartition{Topic: t.Name, Partition: i}
 		part := &backPartition{topicPartition: at, here: p.local.logs[at]}
 		if there.TopicID == t.ID {
 			part.shared = b.switched.sharedBoundary(t.ID, i)
@@ -262,7 +278,7 @@ func (b *backRun) planMarks(ctx context.Context, p *backPlan) error {
 			part.mark = marks[part.topicPartition]
 		}
 	}
-	return err
+	return p.tolerate(err)
 }
 
 // planOffsets reads the ends of the source's logs, and checks that they have what the copy builds on.
@@ -271,7 +287,7 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 	for _, t := range p.topics {
 		for _, there := range t.there.Partitions {
 			if there.Leader >= 0 {
-				list = append(list, topicPartition{t.Name, there.Partition})
+				list = append(list, topicPartition{Topic: t.Name, Partition: there.Partition})
 			}
 		}
 	}
@@ -283,7 +299,7 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 			wider = append(wider, t.Name)
 		}
 		for i := range int32(len(t.there.Partitions)) {
-			at := topicPartition{t.Name, i}
+			at := topicPartition{Topic: t.Name, Partition: i}
 			start, hasStart := starts[at]
 			end, hasEnd := ends[at]
 			if !hasStart || !hasEnd {
@@ -308,8 +324,8 @@ func (b *backRun) planOffsets(ctx context.Context, p *backPlan) error {
 }
 
 // offsetsAt is listOffsetsOf by partition.
-func (b *backRun) offsetsAt(ctx context.Context, list []topicPartition, timestamp int64) (map[topicPartition]int64, error) {
-	listed, err := b.listOffsetsOf(ctx, list, timestamp)
+func (s *source) offsetsAt(ctx context.Context, list []topicPartition, timestamp int64) (map[topicPartition]int64, error) {
+	listed, err := s.listOffsetsOf(ctx, list, timestamp)
 	offsets := make(map[topicPartition]int64, len(listed))
 	for _, o := range listed {
 		offsets[o.topicPartition] = o.Offset
@@ -330,8 +346,15 @@ func (b *backRun) checkLogs(ctx context.Context, p *backPlan) error {
 			p.object(fmt.Errorf("the source has another topic %s, with other records: delete the one that you no longer need", t.Name))
 		}
 		for _, part := range t.partitions {
-			if part.listed && (part.end < part.shared.End || (part.mark != nil && part.end < part.mark.At)) {
-				p.object(fmt.Errorf("the source has lost records of %s: %s", part, copyWholeTopic))
+			if !part.listed || !part.isLost() {
+				continue
+			}
+			part.listed = false // so that its groups keep their offsets
+			err := fmt.Errorf("the source has lost records of %s: %s", part, copyback.CopyWholeTopic)
+			if p.partial {
+				p.object(err)
+			} else { // the other partitions can be copied
+				p.beforeReturn.object(err)
 			}
 		}
 	}
@@ -367,15 +390,15 @@ func (b *backRun) planTransactions(ctx context.Context, p *backPlan) error {
 			}
 			err = errors.Join(err, b.sourceError(got.ErrorCode, "Read", "--topic "+t.Name))
 			for _, producer := range got.ActiveProducers {
-				b.planTransaction(p, t, t.partitions[got.Partition], openTransaction{producer.ProducerID, producer.CurrentTxnStartOffset})
+				b.planTransaction(p, t, t.partitions[got.Partition], copying.OpenTransaction{Producer: producer.ProducerID, First: producer.CurrentTxnStartOffset})
 			}
 		}
 	}
 	return p.omit(err)
 }
 
-func (b *backRun) planTransaction(p *backPlan, t *backTopic, part *backPartition, open openTransaction) {
-	direct := slices.ContainsFunc(b.switched.boundaryOf(t.there.TopicID, part.Partition).Open, func(o openTransaction) bool { return o.Producer == open.Producer })
+func (b *backRun) planTransaction(p *backPlan, t *backTopic, part *backPartition, open copying.OpenTransaction) {
+	direct := slices.ContainsFunc(b.switched.boundaryOf(t.there.TopicID, part.Partition).Open, func(o copying.OpenTransaction) bool { return o.Producer == open.Producer })
 	switch {
 	case open.First < 0:
 	case open.First < part.shared.End && !direct:
@@ -415,12 +438,8 @@ func (b *backRun) abortSpanning(ctx context.Context, p *backPlan, dryRun bool) e
 func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
 	var unwritable []string
 	for _, t := range p.topics {
-		lacks := func(operation kmsg.ACLOperation) bool {
-			granted := t.there.AuthorizedOperations
-			return granted > 0 && granted&(1<<operation) == 0
-		}
 		need := func(operation kmsg.ACLOperation, name string) {
-			if lacks(operation) {
+			if lacks(t.there.AuthorizedOperations, operation) {
 				p.object(b.denied(name, "--topic "+t.Name))
 			}
 		}
@@ -428,7 +447,7 @@ func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
 		need(kmsg.ACLOperationDescribeConfigs, "DescribeConfigs")
 		if t.isWritten() {
 			need(kmsg.ACLOperationWrite, "Write")
-		} else if lacks(kmsg.ACLOperationWrite) {
+		} else if lacks(t.there.AuthorizedOperations, kmsg.ACLOperationWrite) {
 			unwritable = append(unwritable, t.Name)
 		}
 		configs := t.configs
@@ -442,7 +461,7 @@ func (b *backRun) rehearse(ctx context.Context, p *backPlan) (errs error) {
 	if len(unwritable) > 0 {
 		p.note("warning: the link may not write to these topics at the source, which have no new records yet: %s", listOf(unwritable))
 	}
-	for _, err := range []error{b.createTopics(ctx, p, true), b.extendTopics(ctx, p, true), b.abortSpanning(ctx, p, true), b.checkGroupACLs(ctx, p), b.noteLeftOffsets(ctx, p)} {
+	for _, err := range []error{b.createTopics(ctx, p, true), b.extendTopics(ctx, p, true), b.abortSpanning(ctx, p, true), b.checkGroupACLs(ctx, p), b.checkRenewalACLs(ctx, p)} {
 		errs = errors.Join(errs, p.objectIfStopped(err))
 	}
 	return errs

@@ -5,6 +5,7 @@ package link
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/wire"
 )
 
 // backRecord outlives a cancellation, because the source keeps the copied records.
@@ -27,26 +30,44 @@ type backRecord struct {
 type topicCopy struct {
 	Name  string `json:"name"`
 	ID    string `json:"id,omitempty"`    // at the source
-	Ready bool   `json:"ready,omitempty"` // the source accepts the records as they are
-	// Marks are those of release 0.8.0, until setReady moves them to Inherited. One applies until marksTopic has its successor.
-	Marks     map[int32]*copyMark `json:"marks,omitempty"`
-	Inherited map[int32]*copyMark `json:"inherited,omitempty"`
+	Ready bool   `json:"ready,omitempty"` // the source accepts the records as they are, and keeps them
+	// Policy is this cluster's cleanup.policy for which Ready holds. Release 0.9.0 omits it, and Compacted.
+	Policy    *string `json:"policy,omitempty"`
+	Compacted bool    `json:"compacted,omitempty"` // the source's topic has been a compacted one during the copy
+	// Inherited has the marks of release 0.8.0. One applies until marksTopic has its successor.
+	Inherited map[int32]*copyback.Mark `json:"inherited,omitempty"`
+	continued bool                     // the topic has been Ready, so marksTopic may have such successors
 }
 
-// setReady also gives release 0.8.0 a mark beyond the source's log. After a rollback, its `link back` then objects, instead of copying the
-// records again.
-func (t *topicCopy) setReady() {
-	t.Ready = true
-	t.Inherited = t.inherited()
-	t.Marks = map[int32]*copyMark{0: {At: math.MaxInt64}}
+// storedTopicCopy is the JSON of a topicCopy. Release 0.8.0 reads its marks from Marks. Once they may be outdated, it finds a mark beyond
+// the source's log there. After a rollback, its `link back` then objects, instead of copying the records again.
+type storedTopicCopy struct {
+	topicCopyFields
+	Marks map[int32]*copyback.Mark `json:"marks,omitempty"`
 }
 
-// inherited returns the marks that release 0.8.0 has stored.
-func (t *topicCopy) inherited() map[int32]*copyMark {
-	if first := t.Marks[0]; first != nil && first.At == math.MaxInt64 {
-		return t.Inherited
+type topicCopyFields topicCopy
+
+const beyondSourceLog = math.MaxInt64
+
+func (t *topicCopy) MarshalJSON() ([]byte, error) {
+	stored := storedTopicCopy{topicCopyFields(*t), map[int32]*copyback.Mark{0: {At: beyondSourceLog}}}
+	if !t.continued {
+		stored.Marks = t.Inherited
+		stored.Inherited = nil
 	}
-	return t.Marks
+	return json.Marshal(stored)
+}
+
+func (t *topicCopy) UnmarshalJSON(text []byte) error {
+	var stored storedTopicCopy
+	err := json.Unmarshal(text, &stored)
+	*t = topicCopy(stored.topicCopyFields)
+	t.continued = stored.Marks[0] != nil && stored.Marks[0].At == beyondSourceLog
+	if !t.continued {
+		t.Inherited = stored.Marks
+	}
+	return err
 }
 
 // copyingToken differs in a cluster that was restored from a backup. That may be a clone, which must not write to the source.
@@ -60,17 +81,42 @@ func (r *backRecord) copiesIn(image *controller.Image) bool {
 	return r != nil && r.Copying != "" && r.Copying == copyingToken(image)
 }
 
-func (r *backRecord) stopCopying() {
-	r.Copying = ""
-	for _, t := range r.Topics {
-		t.Ready = false
-	}
-}
-
 // copiesBack reports whether a cluster copies to the source of its link.
 func copiesBack(image *controller.Image) bool {
 	l := image.SwitchedLink()
 	return l != nil && storedOf(l).Progress.Back.copiesIn(image)
+}
+
+// phaseOf decodes the phase of a link's return. backRun.setPhase is its inverse.
+func phaseOf(l *controller.Link, image *controller.Image) wire.ReturnPhase {
+	switch {
+	case hasGoneBack(l):
+		return wire.ReturnComplete
+	case isGoingBack(l):
+		return wire.ReturnRejecting
+	case storedOf(l).Progress.Back.copiesIn(image):
+		return wire.ReturnCopying
+	}
+	return wire.ReturnIdle
+}
+
+// setPhase is the only writer of the fields that encode the phase. The caller stores them.
+func (b *backRun) setPhase(phase wire.ReturnPhase) {
+	copies := phase == wire.ReturnCopying || phase == wire.ReturnRejecting
+	if !copies || !b.isCopying() {
+		b.record.Copying = ""
+		for _, t := range b.record.Topics {
+			t.Ready = false
+		}
+	}
+	if copies {
+		b.record.Copying = copyingToken(b.Quorum.Image())
+	}
+	b.record.Done = phase == wire.ReturnComplete
+	b.link.Deadline = 0
+	if phase == wire.ReturnRejecting || phase == wire.ReturnComplete {
+		b.link.Deadline = controller.GoingBackDeadline
+	}
 }
 
 func isGoingBack(l *controller.Link) bool { return l.Deadline == controller.GoingBackDeadline }
@@ -91,18 +137,6 @@ func goingBackError(l *controller.Link) error {
 		return errors.New("`link back` is complete, and this cluster rejects writes: move the clients to the source, and stop this cluster")
 	}
 	return fmt.Errorf("this cluster rejects writes until `streambus link back %s --cancel`: to complete the return, repeat the command without that flag", l.Name)
-}
-
-// returns reports whether a topic's records go back. Those of TOPIC.lost came from the source.
-func returns(t *controller.Topic) bool { return !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost() }
-
-func returningTopics(image *controller.Image) (topics []*controller.Topic) {
-	for t := range image.Topics() {
-		if returns(t) {
-			topics = append(topics, t)
-		}
-	}
-	return topics
 }
 
 // backRun is the state of one request, or of one periodic synchronization.
@@ -182,9 +216,8 @@ func (b *backRun) startCopying(ctx context.Context) error {
 		return err
 	}
 	return b.update(ctx, func() {
-		if !b.record.Done && !b.isCopying() {
-			b.record.stopCopying()
-			b.record.Copying = copyingToken(b.Quorum.Image())
+		if !isGoingBack(&b.link) {
+			b.setPhase(wire.ReturnCopying)
 		}
 	})
 }
@@ -193,25 +226,25 @@ func (b *backRun) startCopying(ctx context.Context) error {
 func (b *backRun) registerTopics(image *controller.Image) {
 	before := b.record.Topics
 	b.record.Topics = map[string]*topicCopy{}
-	for _, t := range returningTopics(image) {
+	for _, t := range copyback.Topics(image) {
 		id := t.ID.String()
 		b.record.Topics[id] = cmp.Or(before[id], &topicCopy{Name: t.Name})
 	}
 }
 
 // marksOf returns the marks for the topics at the source that the record names.
-func (b *backRun) marksOf(ctx context.Context, image *controller.Image) (map[topicPartition]*copyMark, error) {
-	marks := map[topicPartition]*copyMark{}
+func (b *backRun) marksOf(ctx context.Context, image *controller.Image) (map[topicPartition]*copyback.Mark, error) {
+	marks := map[topicPartition]*copyback.Mark{}
 	var keys []string
 	var owners []*controller.Topic
 	var partitions []topicPartition
-	for _, t := range returningTopics(image) {
+	for _, t := range copyback.Topics(image) {
 		copied := cmp.Or(b.record.Topics[t.ID.String()], &topicCopy{})
 		there, err := kafkaproto.ParseTopicID(copied.ID)
 		for i := int32(0); err == nil && b.switched.Producer != nil && int(i) < len(t.Partitions); i++ {
-			at := topicPartition{t.Name, i}
-			marks[at] = copied.inherited()[i]
-			keys = append(keys, markKey(*b.switched.Producer, there, i))
+			at := topicPartition{Topic: t.Name, Partition: i}
+			marks[at] = copied.Inherited[i]
+			keys = append(keys, copyback.MarkKey(*b.switched.Producer, there, i))
 			owners = append(owners, t)
 			partitions = append(partitions, at)
 		}
@@ -219,7 +252,7 @@ func (b *backRun) marksOf(ctx context.Context, image *controller.Image) (map[top
 	stored, err := b.readMarks(ctx, keys)
 	for i, mark := range stored {
 		if mark != nil {
-			marks[partitions[i]] = mark.forTopic(owners[i].ID)
+			marks[partitions[i]] = mark.ForTopic(owners[i].ID)
 		}
 	}
 	return marks, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,51 +12,74 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
-// backSync is the periodic task that prepares the source's topics, and sets its groups' offsets. While writes are rejected, only the
+// backSync is the periodic task that prepares the source's topics and access rules, and sets its groups' offsets. While writes are rejected, only the
 // command does so.
 type backSync struct {
 	*source
 	failingSince time.Time // zero unless the last run has failed
 }
 
-// sync returns a transient error only once it has lasted for stallGrace.
+// sync returns a transient error only once it has lasted for copyback.StallGrace.
 func (s *backSync) sync(ctx context.Context, l *controller.Link) error {
-	err := s.run(ctx, l)
+	found, err := s.run(ctx, l)
 	switch {
 	case err == nil:
 		s.failingSince = time.Time{}
 	case s.failingSince.IsZero():
 		s.failingSince = s.now()
 	}
-	if err == nil || (!isStopped(err) && s.now().Sub(s.failingSince) < stallGrace) {
-		return nil
+	if !copying.IsStopped(err) && s.now().Sub(s.failingSince) < copyback.StallGrace {
+		return found
 	}
-	return err
+	return errors.Join(found, err)
 }
 
-func (s *backSync) run(ctx context.Context, l *controller.Link) error {
+// run returns the topics and groups that wait for an operator, apart from its own error.
+func (s *backSync) run(ctx context.Context, l *controller.Link) (found, _ error) {
 	if !MayReturn(l) || isGoingBack(l) {
-		return nil
+		return nil, nil
 	}
 	b := &backRun{source: s.source}
 	b.load(l)
-	if !b.isCopying() && b.record.Copying != "" {
-		return stoppedError{fmt.Errorf("this cluster was restored from a backup, and no longer copies to the source: run `streambus link back %s` with --copy or --cancel", l.Name)}
-	}
 	if !b.isCopying() {
-		return nil
+		s.observeSource(ctx)
+		if b.record.Copying != "" {
+			return fmt.Errorf("this cluster was restored from a backup, and no longer copies to the source: run `streambus link back %s` with --copy or --cancel", l.Name), nil
+		}
+		return nil, nil
 	}
 	p, err := b.prepareTopics(ctx)
 	if !b.isCopying() || isGoingBack(&b.link) {
-		return nil
+		return nil, nil
+	}
+	if p == nil {
+		return nil, err
 	}
 	// After late writes, the source may be in use, and its groups must not skip them.
-	if p != nil && len(b.switched.Unsaved) == 0 {
+	if len(b.switched.Unsaved) == 0 {
 		err = errors.Join(err, b.setOffsets(ctx, p))
 	}
-	return err
+	return errors.Join(conflictAtSource(p.conflicts), b.checkAccess(p, func(*backTopic) bool { return true })), errors.Join(err, s.recordSwitchedOffsets(ctx))
+}
+
+// observeSource records the source's offsets and access rules after a switch, so that a later copy can recognize the changes of each cluster.
+// The source may be retired, so errors are left to the next call.
+func (s *source) observeSource(ctx context.Context) {
+	b := &backRun{source: s, link: s.opened}
+	if b.reload() != nil || !MayReturn(&b.link) || isGoingBack(&b.link) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	_ = s.recordSwitchedOffsets(ctx)
+	a, _ := s.readAccess(ctx)
+	if changed, _ := b.syncAccess(ctx, a); changed {
+		_ = b.store(ctx)
+	}
 }
 
 // prepareTopics plans what the copying needs, and prepares the source for it. An error that concerns some topics comes with a plan.
@@ -66,7 +90,7 @@ func (b *backRun) prepareTopics(ctx context.Context) (p *backPlan, err error) {
 		if !errors.Is(err, errTopicsChanged) && !errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) {
 			break
 		}
-		env.Sleep(ctx, b.Env.Clock, backInterval)
+		env.Sleep(ctx, b.Env.Clock, copyback.PollInterval)
 	}
 	return p, err
 }
@@ -82,7 +106,7 @@ func (b *backRun) prepareOnce(ctx context.Context) (*backPlan, error) {
 	}
 	err = errors.Join(b.prepareSource(ctx, p), p.omitted)
 	if p.err() != nil {
-		err = errors.Join(stoppedError{p.err()}, err)
+		err = errors.Join(copying.Stopped(p.err()), err)
 	}
 	return p, err
 }
@@ -99,11 +123,13 @@ func (b *backRun) prepareSource(ctx context.Context, p *backPlan) error {
 	if err != nil {
 		return err
 	}
-	errs := errors.Join(b.createTopics(ctx, p, false), b.extendTopics(ctx, p, false), b.abortSpanning(ctx, p, false))
+	accessChanged, accessErr := b.syncAccess(ctx, p.access)
+	changed = changed || accessChanged
+	errs := errors.Join(accessErr, b.createTopics(ctx, p, false), b.extendTopics(ctx, p, false), b.abortSpanning(ctx, p, false))
 	ready, err := b.relaxConfigs(ctx, p)
 	for _, t := range p.topics {
 		if b.isUsable(t) {
-			changed = b.recordTopic(t, ready[t]) || changed
+			changed = b.recordTopic(p, t, ready[t]) || changed
 		}
 	}
 	if changed && !isGoingBack(&b.link) { // which drops the deleted topics
@@ -122,18 +148,28 @@ func (b *backRun) isUsable(t *backTopic) bool {
 }
 
 // recordTopic reports whether it has changed the record.
-func (b *backRun) recordTopic(t *backTopic, ready bool) (changed bool) {
+func (b *backRun) recordTopic(p *backPlan, t *backTopic, ready bool) (changed bool) {
 	copied := b.copyOf(t)
 	if copied == nil {
 		copied = &topicCopy{Name: t.Name, ID: kafkaproto.TopicID(t.there.TopicID).String()}
 		b.record.Topics[t.ID.String()] = copied
 		changed = true
 	}
-	if ready && !copied.Ready {
-		copied.setReady()
+	if (ready || copied.Ready) && !copied.Compacted && strings.Contains(t.configs.text("cleanup.policy"), "compact") {
+		copied.Compacted = true
 		changed = true
 	}
-	return changed
+	switch policy := b.node().TopicConfig(p.local.image, t.Name, "cleanup.policy"); {
+	case t.keepsLess && copied.Ready:
+		copied.Ready = false
+	case ready && (!copied.Ready || copied.Policy == nil || *copied.Policy != policy):
+		copied.Ready = true
+		copied.Policy = &policy
+		copied.continued = true
+	default:
+		return changed
+	}
+	return true
 }
 
 // copyOf returns nil unless the record names the topic that the source has now.

@@ -139,6 +139,7 @@ func TestBackKeepsContentsAndCreatesTopics(t *testing.T) {
 	c.setConfig("max.message.bytes", "5000000")
 	_, err = c.admin.DeleteTopic(t.Context(), "retired")
 	must(t, err)
+	source.createTopics("short-lived") // as if it had been created here, copied and deleted
 	_, err = c.admin.UpdatePartitions(t.Context(), 2, topic)
 	must(t, err)
 	_, err = c.admin.CreateTopic(t.Context(), 2, 1, map[string]*string{"retention.ms": new("-1")}, "new")
@@ -151,7 +152,7 @@ func TestBackKeepsContentsAndCreatesTopics(t *testing.T) {
 	}
 	must(t, producer.ProduceSync(c.context(), &kgo.Record{Topic: topic, Value: make([]byte, 3<<20)}).FirstErr())
 
-	out := c.back(cli.LinkRequest{}, "deleted here: retired", "--entity-name events --add-config max.message.bytes=5000000")
+	out := c.back(cli.LinkRequest{}, "deleted here: retired, short-lived", "--entity-name events --add-config max.message.bytes=5000000")
 	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1)) // so the source has its own configs again
 	sameRecords(t, source.consume(topic, 0, 2), c.consume(topic, 0, 2))
 	sameRecords(t, source.consume(topic, 1, 2), c.consume(topic, 1, 2))
@@ -393,7 +394,7 @@ func TestBackRepeatsOnlyTheChangesOfUsersSinceTheSwitch(t *testing.T) {
 	c.switchover()
 	alter(source, nil, "elsewhere")
 	alter(c, []kadm.DeleteSCRAM{{User: "removed", Mechanism: kadm.ScramSha256}}, "changed", "added")
-	out := c.back(cli.LinkRequest{}, "changed", "removed", "added")
+	out := c.back(cli.LinkRequest{}, "changed", "removed", "added", "credentials for the user elsewhere")
 	must(t, equal(strings.Count(out, "--entity-type users"), 3))
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // configDelay is how long a broker of the source may take to enforce a config that it reports.
@@ -33,24 +34,6 @@ var retentionConfigs = []string{"cleanup.policy", "retention.ms", "retention.byt
 type sourceConfigs map[string]kmsg.DescribeConfigsResponseResourceConfig
 
 func (c sourceConfigs) text(name string) string { return textOf(c[name].Value) }
-
-// limit parses a config for which a negative or missing value means no limit.
-func limit(text string) int64 {
-	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-	if err != nil || n < 0 {
-		return math.MaxInt64
-	}
-	return n
-}
-
-// localConfig returns the effective config of a topic in this cluster.
-func (s *Service) localConfig(image *controller.Image, topic, name string) string {
-	value, set := image.Config(controller.TopicConfig, topic)[name]
-	if !set {
-		value, _ = s.Config.TopicDefault(name)
-	}
-	return value
-}
 
 // describeConfigs sets the configs of topics.
 func (b *backRun) describeConfigs(ctx context.Context, from kmsg.Requestor, p *backPlan, topics []*backTopic) (errs error) {
@@ -83,7 +66,7 @@ func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
 	var relaxed []string
 	for _, t := range topics {
 		for _, name := range retentionConfigs {
-			here := b.localConfig(p.local.image, t.Name, name)
+			here := b.node().TopicConfig(p.local.image, t.Name, name)
 			if !t.configs.keepsLess(name, here) {
 				continue
 			}
@@ -107,7 +90,7 @@ func (b *backRun) planConfigs(ctx context.Context, p *backPlan) error {
 func (c sourceConfigs) keepsLess(name, here string) bool {
 	there := c.text("cleanup.policy")
 	if name != "cleanup.policy" {
-		return strings.Contains(there, "delete") && limit(c.text(name)) < limit(here)
+		return strings.Contains(there, "delete") && copying.Limit(c.text(name)) < copying.Limit(here)
 	}
 	return slices.ContainsFunc([]string{"compact", "delete"}, func(policy string) bool {
 		return strings.Contains(there, policy) && !strings.Contains(here, policy)
@@ -116,6 +99,12 @@ func (c sourceConfigs) keepsLess(name, here string) bool {
 
 // relaxations returns the configs that the source's topic needs to accept the records with their timestamps.
 func (b *backRun) relaxations(p *backPlan, topic string, configs sourceConfigs) map[string]string {
+	maxBytes := copying.Limit(b.node().TopicConfig(p.local.image, topic, "max.message.bytes"))
+	for _, part := range p.byName[topic].partitions {
+		if part.mark != nil {
+			maxBytes = max(maxBytes, part.mark.MaxBytes)
+		}
+	}
 	set := map[string]string{}
 	if configs.text("message.timestamp.type") == "LogAppendTime" {
 		set["message.timestamp.type"] = "CreateTime"
@@ -123,10 +112,10 @@ func (b *backRun) relaxations(p *backPlan, topic string, configs sourceConfigs) 
 	for name, need := range map[string]int64{
 		"message.timestamp.before.max.ms":     math.MaxInt64,
 		"message.timestamp.difference.max.ms": math.MaxInt64, // before Kafka 4.0
-		"message.timestamp.after.max.ms":      limit(b.localConfig(p.local.image, topic, "message.timestamp.after.max.ms")),
-		"max.message.bytes":                   limit(b.localConfig(p.local.image, topic, "max.message.bytes")),
+		"message.timestamp.after.max.ms":      copying.Limit(b.node().TopicConfig(p.local.image, topic, "message.timestamp.after.max.ms")),
+		"max.message.bytes":                   maxBytes,
 	} {
-		if limit(configs.text(name)) < need {
+		if copying.Limit(configs.text(name)) < need {
 			set[name] = strconv.FormatInt(need, 10)
 		}
 	}
@@ -235,17 +224,17 @@ func (b *backRun) alterConfigs(ctx context.Context, changes map[string]map[strin
 	return errs
 }
 
-// rejection is sourceError for a change. It returns a stoppedError unless the code is retriable.
+// rejection is sourceError for a change. It marks the error as stopped unless the code is retriable.
 func (s *source) rejection(code int16, message *string, operation, resource string) error {
 	err := s.sourceError(code, operation, resource)
-	if err == nil || isStopped(err) {
+	if err == nil || copying.IsStopped(err) {
 		return err
 	}
 	err = fmt.Errorf("%s: %w %s", strings.TrimPrefix(resource, "--"), err, textOf(message))
 	if kafkaproto.ErrorForCode(code).Retriable || code == kafkaproto.ErrTopicAlreadyExists.Num || code == kafkaproto.ErrInvalidPartitions.Num {
 		return err // the last two follow outdated metadata
 	}
-	return stoppedError{err}
+	return copying.Stopped(err)
 }
 
 // isPortable reports whether a topic config has the same meaning in Kafka.
@@ -256,7 +245,31 @@ func isPortable(name string) bool {
 
 var errTopicsChanged = errors.New("the source is creating topics or partitions")
 
-// createTopics gives a new topic as many replicas as it has here, or as any other has at the source.
+// countBrokers includes the source's brokers that are down. Metadata lists them only as replicas, and DescribeCluster only since Kafka 4.0.
+func (b *backRun) countBrokers(ctx context.Context) (int, error) {
+	m, err := b.metadata(ctx, nil)
+	if err != nil {
+		return 0, err
+	}
+	cluster, err := (&kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}).RequestWith(ctx, b.source)
+	if err != nil {
+		return 0, err
+	}
+	ids := map[int32]bool{}
+	for _, broker := range cluster.Brokers {
+		ids[broker.NodeID] = true
+	}
+	for _, t := range m.Topics {
+		for _, part := range t.Partitions {
+			for _, id := range part.Replicas {
+				ids[id] = true
+			}
+		}
+	}
+	return max(len(ids), len(m.Brokers)), nil
+}
+
+// createTopics gives a new topic as many replicas as it has here, or as any other has at the source, if that has so many brokers.
 func (b *backRun) createTopics(ctx context.Context, p *backPlan, dryRun bool) (errs error) {
 	var missing []*backTopic
 	replicas := 1
@@ -267,17 +280,24 @@ func (b *backRun) createTopics(ctx context.Context, p *backPlan, dryRun bool) (e
 			missing = append(missing, t)
 		}
 	}
+	if len(missing) == 0 {
+		return nil
+	}
+	brokers, err := b.countBrokers(ctx)
+	if err != nil {
+		return err
+	}
 	for chunk := range slices.Chunk(missing, maxTopicsPerRequest) {
 		req := kmsg.NewPtrCreateTopicsRequest()
 		req.ValidateOnly = dryRun
 		for _, t := range chunk {
 			row := kmsg.CreateTopicsRequestTopic{
-				Topic: t.Name, NumPartitions: int32(len(t.Partitions)), ReplicationFactor: int16(min(max(replicas, len(t.Partitions[0].Replicas)), len(p.brokers))),
+				Topic: t.Name, NumPartitions: int32(len(t.Partitions)), ReplicationFactor: int16(min(max(replicas, len(t.Partitions[0].Replicas)), brokers)),
 			}
 			names := slices.AppendSeq(slices.Clone(retentionConfigs), maps.Keys(p.local.image.Config(controller.TopicConfig, t.Name)))
 			for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 				if isPortable(name) {
-					row.Configs = append(row.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(b.localConfig(p.local.image, t.Name, name))})
+					row.Configs = append(row.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(b.node().TopicConfig(p.local.image, t.Name, name))})
 				}
 			}
 			req.Topics = append(req.Topics, row)
@@ -287,10 +307,14 @@ func (b *backRun) createTopics(ctx context.Context, p *backPlan, dryRun bool) (e
 			return err
 		}
 		for _, t := range resp.Topics {
+			if t.ErrorCode == kafkaproto.ErrInvalidReplicationFactor.Num { // with ZooKeeper, only running brokers get replicas
+				errs = errors.Join(errs, fmt.Errorf("topic %s waits for all brokers of the source, unless you create it there: %s", t.Topic, textOf(t.ErrorMessage)))
+				continue
+			}
 			errs = errors.Join(errs, b.rejection(t.ErrorCode, t.ErrorMessage, "Create", "--topic "+t.Topic))
 		}
 	}
-	if errs == nil && len(missing) > 0 && !dryRun {
+	if errs == nil && !dryRun {
 		return errTopicsChanged
 	}
 	return errs

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,9 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/concurrency/backoff"
-	"github.com/streambus/streambus/internal/concurrency/ratelimit"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -26,23 +24,19 @@ import (
 type copier struct {
 	*source
 	wake    chan struct{}
-	bytes   atomic.Int64 // total bytes fetched
 	offsets atomic.Int64 // total offsets copied
-
-	throttledAt atomic.Pointer[time.Time] // when the source last throttled a fetch
 
 	verifications chan struct{} // semaphore that limits concurrent verifications
 
 	// Owned by the goroutine in run.
-	image    *controller.Image
+	led      copying.Follower[*mirror]
 	fetchers map[fetcherKey]*fetcher
 	all      sync.WaitGroup
 
 	mu         sync.Mutex
 	mirrors    map[kafkaproto.TopicPartition]*mirror
 	events     []string
-	limiter    ratelimit.Limiter // enforces Bandwidth
-	confirmSeq int               // incremented when a switchover requests confirmation; see fetcher.recompare
+	confirmSeq int // incremented when a switchover requests confirmation; see fetcher.recompare
 }
 
 // mirror is the replication state of one mirror partition, for one leader epoch of this cluster.
@@ -96,19 +90,13 @@ var (
 	errTruncated     = errors.New("log truncated; waiting for a new leader epoch")
 )
 
-// The backoff after an error doubles from minBackoff to maxBackoff.
-const (
-	minBackoff = 50 * time.Millisecond
-	maxBackoff = 2 * time.Second
-)
-
 func newCopier(s *source) *copier {
 	return &copier{source: s, wake: make(chan struct{}, 1), verifications: make(chan struct{}, maxVerifications), fetchers: map[fetcherKey]*fetcher{}}
 }
 
 func (c *copier) run(ctx context.Context) {
 	defer c.all.Wait()
-	for next := maxBackoff; c.wait(ctx, next, c.wake); {
+	for next := copying.MaxBackoff; c.node().Wait(ctx, next, c.wake); {
 		c.followImage()
 		var due, truncated []*mirror
 		due, truncated, next = c.dueMirrors()
@@ -121,50 +109,25 @@ func (c *copier) run(ctx context.Context) {
 // this node no longer leads in the same epoch.
 func (c *copier) followImage() {
 	image := c.Quorum.Image()
-	if image == c.image {
-		return
-	}
-	c.image = image
-	mirrors := map[kafkaproto.TopicPartition]*mirror{}
-	if l := image.Link(c.opened.Name); l != nil && l.State == controller.LinkFollowing {
-		allOpen := c.forEachLedPartition(mirrorsOf(image, l.Name), func(t *controller.Topic, at topicPartition, led partition.Mirror) {
-			m := c.mirrors[led.P.ID()] // only this goroutine changes the map
-			if m == nil || m.Mirror != led {
-				m = &mirror{Mirror: led, topicPartition: at, sourceID: t.Origin.SourceID, err: errNoResponseYet, sourceEnd: kafkaproto.NoOffset}
-			}
-			mirrors[led.P.ID()] = m
-		})
-		if !allOpen {
-			c.image = nil // a log may open later without new metadata
+	mirrors, ended := c.led.Follow(c.node(), image, func() []*controller.Topic {
+		if l := image.Link(c.opened.Name); l == nil || l.State != controller.LinkFollowing {
+			return nil
 		}
-	}
+		return mirrorsOf(image, c.opened.Name)
+	}, func(m *mirror, t *controller.Topic, at topicPartition, led partition.Mirror) *mirror {
+		if m != nil && m.Mirror == led {
+			return m
+		}
+		return &mirror{Mirror: led, topicPartition: at, sourceID: t.Origin.SourceID, err: errNoResponseYet, sourceEnd: kafkaproto.NoOffset}
+	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, m := range c.mirrors {
-		if mirrors[id] != m && m.fetcher != nil {
+	for _, m := range ended {
+		if m.fetcher != nil {
 			m.fetcher.leaving = append(m.fetcher.leaving, m)
 		}
 	}
 	c.mirrors = mirrors
-}
-
-// forEachLedPartition visits the partitions of the topics that this node leads. It reports whether all their logs are
-// open.
-func (s *Service) forEachLedPartition(topics []*controller.Topic, visit func(*controller.Topic, topicPartition, partition.Mirror)) (allOpen bool) {
-	allOpen = true
-	for _, t := range topics {
-		for _, part := range t.Partitions {
-			if part.Leader != s.NodeID {
-				continue
-			}
-			if p, err := s.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID}); err == nil {
-				visit(t, topicPartition{t.Name, int32(part.ID)}, partition.Mirror{P: p, Epoch: part.LeaderEpoch})
-			} else {
-				allOpen = false
-			}
-		}
-	}
-	return allOpen
 }
 
 // dueMirrors returns the mirrors that need a fetcher, those that need a new leader epoch after a truncation, and the
@@ -172,12 +135,12 @@ func (s *Service) forEachLedPartition(topics []*controller.Topic, visit func(*co
 func (c *copier) dueMirrors() (due, truncated []*mirror, next time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, next := c.now(), maxBackoff
+	now, next := c.now(), copying.MaxBackoff
 	for _, m := range c.mirrors {
 		switch {
 		case m.fetcher != nil, m.verifying:
 		case m.retryAt.After(now):
-			next = min(next, max(m.retryAt.Sub(now), minBackoff))
+			next = min(next, max(m.retryAt.Sub(now), copying.MinBackoff))
 		case errors.Is(m.err, errTruncated):
 			truncated = append(truncated, m)
 		default:
@@ -202,37 +165,15 @@ func (c *copier) renewEpochs(ctx context.Context, truncated []*mirror) {
 	}
 }
 
-// assign looks up the mirrors' leaders at the source, and assigns each mirror to the fetcher for its leader.
+// assign assigns each mirror to the fetcher for its leader at the source.
 func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 	if len(mirrors) == 0 {
 		return
 	}
-	var names []string
-	for _, m := range mirrors {
-		names = append(names, c.sourceName(m.Topic))
-	}
-	slices.Sort(names)
-	limited, cancel := context.WithTimeout(ctx, nodeTimeout)
-	defer cancel()
-	resp, err := c.metadata(limited, slices.Compact(names))
-	if err != nil {
-		for _, m := range mirrors {
-			c.retryLater(m, err)
-		}
-		return
-	}
-	topics := map[string]*kmsg.MetadataResponseTopic{}
-	for i, t := range resp.Topics {
-		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return int(a.Partition) - int(b.Partition) })
-		topics[c.Rename+textOf(t.Topic)] = &resp.Topics[i]
-	}
-	for _, m := range mirrors {
-		if err := c.assignOne(ctx, m, topics[m.Topic]); err != nil {
-			c.retryLater(m, err)
-		}
-	}
+	copying.Assign(ctx, c.metadata, mirrors, func(m *mirror) string { return c.sourceName(m.Topic) },
+		func(m *mirror, t *kmsg.MetadataResponseTopic) error { return c.assignOne(ctx, m, t) }, c.retryLater)
 	for _, f := range c.fetchers {
-		signal(f.wake)
+		copying.Signal(f.wake)
 	}
 }
 
@@ -251,13 +192,13 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	c.mu.Unlock()
 	switch {
 	case t == nil || t.ErrorCode == kafkaproto.ErrUnknownTopicOrPartition.Num:
-		return stoppedError{fmt.Errorf("the source does not have the topic: %s keeps its records until `streambus link recopy %[1]s --force` deletes it", m.Topic)}
+		return copying.Stopped(fmt.Errorf("the source does not have the topic: %s keeps its records until `streambus link recopy %[1]s --force` deletes it", m.Topic))
 	case t.ErrorCode != 0:
 		return c.sourceError(t.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
 	case t.TopicID != m.sourceID:
 		return errRecreated(m.Topic)
 	case int(m.Partition) >= len(t.Partitions):
-		return stoppedError{fmt.Errorf("the topic has only %d partitions at the source: add this one there to continue", len(t.Partitions))}
+		return copying.Stopped(fmt.Errorf("the topic has only %d partitions at the source: add this one there to continue", len(t.Partitions)))
 	}
 	p := &t.Partitions[m.Partition]
 	switch {
@@ -316,7 +257,7 @@ func (m *mirror) resetToLogEnd() error {
 func (c *copier) retryLater(m *mirror, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isStopped(err) && !isStopped(m.err) {
+	if copying.IsStopped(err) && !copying.IsStopped(m.err) {
 		c.Logger.Warn("mirror stopped", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
 	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, errComparing) &&
@@ -325,10 +266,10 @@ func (c *copier) retryLater(m *mirror, err error) {
 	}
 	m.completeAt = m.completeTime()
 	m.fetcher, m.err, m.caughtUp = nil, err, false
-	m.retryAt = c.now().Add(backoff.Delay(minBackoff, maxBackoff, m.failures))
+	m.retryAt = c.now().Add(copying.Backoff(m.failures))
 	m.failures++
 	m.verified = false
-	signal(c.wake)
+	copying.Signal(c.wake)
 }
 
 // completeTime returns the time up to which the mirror has all records that the source committed. The caller holds
@@ -356,15 +297,7 @@ func (c *copier) maxFetchBytes() int32 {
 	return fetchBytes
 }
 
-// throttle accounts for the bytes of a fetch response, and returns how long the caller must wait to stay within the
-// bandwidth limit.
+// throttle accounts for the bytes of a fetch response, and returns how long the caller must wait.
 func (c *copier) throttle(bytes int, sentAt time.Time) time.Duration {
-	c.bytes.Add(int64(bytes))
-	if c.Bandwidth == 0 || bytes == 0 {
-		return 0
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.limiter.Take(sentAt, int64(bytes), c.Bandwidth, 0) // charged from sentAt, so the duration of the fetch counts toward the wait
-	return c.limiter.Debt(c.now())
+	return c.traffic.Charge(bytes, c.Bandwidth, sentAt, c.now())
 }

@@ -56,6 +56,7 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 		f.notes = describeChanges(old, l)
 	}
 	f.object(s.alter(ctx, controller.AlterLink{Link: *l, ValidateOnly: true}))
+	f.object(src.checkApplyAccess(ctx))
 	p := &plan{}
 	headline := fmt.Sprintf("link %s has the new settings", l.Name)
 	if l.State == controller.LinkFollowing && l.Peer != s.Quorum.Image().ClusterID() {
@@ -68,6 +69,7 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 		}
 		headline = fmt.Sprintf("link %s (%s) copies %d topics of cluster %s", l.Name, mode, p.selected, l.Peer)
 	}
+	former := src.formerMirrors(p, f)
 	if err := f.err(); err != nil {
 		return nil, err
 	}
@@ -82,6 +84,9 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 		resp.Mode = mode
 		return resp, nil
 	}
+	if err := src.deleteFormerMirrors(ctx, former); err != nil {
+		return nil, err
+	}
 	if err := s.alter(ctx, controller.AlterLink{Link: *l}); err != nil {
 		return nil, err
 	}
@@ -90,6 +95,38 @@ func (s *Service) configure(ctx context.Context, r *request, old *controller.Lin
 		err = wrapError("the link has the new settings, but keeps the excluded mirrors", src.deleteExcludedMirrors(ctx))
 	}
 	return commandResponse(r, notes...), err
+}
+
+// formerMirrors returns the internal topics that an earlier link has taken over from the same source. They have the IDs of the source's topics,
+// but another history since. If the controller replaced them by the new mirrors in one step, the brokers would keep their logs.
+func (s *source) formerMirrors(p *plan, f *findings) (former []*controller.Topic) {
+	image := s.Quorum.Image()
+	for _, m := range p.topics {
+		if t, ok := image.TopicByID(m.ID); ok && t.Internal && t.MirroredBy() == "" && s.standby {
+			former = append(former, t)
+			f.note("%s remains from an earlier link, and is replaced by the source's", t.Name)
+		}
+	}
+	for b := range image.Brokers() {
+		if b.Fenced && len(former) > 0 {
+			f.object(fmt.Errorf("broker %d is down, and would keep its replicas from the earlier link: start or unregister it first", b.ID))
+		}
+	}
+	return former
+}
+
+// deleteFormerMirrors returns when all brokers have seen the deletion.
+func (s *source) deleteFormerMirrors(ctx context.Context, former []*controller.Topic) error {
+	for _, t := range former {
+		err := s.deleteMirror(ctx, controller.DeleteTopic{ID: t.ID})
+		if err == nil {
+			err = s.probeBrokers(ctx)
+		}
+		if err != nil {
+			return wrapError("deleting "+t.Name, err)
+		}
+	}
+	return nil
 }
 
 // maxSettings is the max size in bytes of a link's settings and credentials.

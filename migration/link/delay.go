@@ -6,18 +6,9 @@ package link
 import (
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
-	"github.com/streambus/streambus/kafkaproto"
 )
-
-// undelayed returns the tagged fields that make the source ignore delivery.delay.ms.
-func undelayed() (tags kmsg.Tags) {
-	tags.Set(kafkaproto.TagUndelayed, nil)
-	return tags
-}
 
 // enforcesDelays reports whether this cluster's feature level supports delayed delivery, so that it may store records
 // that are not due.

@@ -9,56 +9,55 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/partition"
 )
 
 // report is the status of a link, from one broker or merged from all brokers.
 type report struct {
-	Partitions  []partitionReport `json:"partitions"`
-	Problems    []string          `json:"problems,omitempty"`
-	Events      []string          `json:"events,omitempty"`
-	Groups      *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
-	LateWrites  bool              `json:"late_writes,omitempty"`
-	Throttled   bool              `json:"throttled,omitempty"`    // the source has throttled a fetch within throttlePeriod
-	Offsets     *offsetComparison `json:"offsets,omitempty"`      // see request.CompareOffsets; nil from earlier releases
-	HidesTopics bool              `json:"hides_topics,omitempty"` // see wire.LinkLag.HidesInternalTopics
-	unreachable error             // errors of the brokers that did not respond
+	Partitions        []partitionReport `json:"partitions"`
+	Problems          []string          `json:"problems,omitempty"`
+	Events            []string          `json:"events,omitempty"`
+	Groups            *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
+	LateWrites        bool              `json:"late_writes,omitempty"`
+	Throttled         bool              `json:"throttled,omitempty"`       // the source has throttled a request within the last minute
+	Offsets           *offsetComparison `json:"offsets,omitempty"`         // see request.CompareOffsets; nil from earlier releases
+	HidesTopics       bool              `json:"hides_topics,omitempty"`    // see wire.LinkLag.HidesInternalTopics
+	AccessCommands    []string          `json:"access_commands,omitempty"` // see wire.LinkLag
+	ConflictingGroups []string          `json:"conflicting_groups,omitempty"`
+	unreachable       error             // errors of the brokers that did not respond
 }
-
-const throttlePeriod = time.Minute
 
 type partitionReport struct {
 	wire.LinkPartition
 	Next       int64                      `json:"next"` // log end offset; -1 if no leader has reported it
 	LastEpoch  int32                      `json:"last_epoch"`
 	LogStart   *int64                     `json:"log_start,omitempty"` // nil from earlier releases
-	Open       []openTransaction          `json:"open,omitempty"`
+	Open       []copying.OpenTransaction  `json:"open,omitempty"`
 	OpenEpochs []kafkaproto.ProducerEpoch `json:"open_epochs,omitempty"` // of Open; none from release 0.7.0
 	Missing    string                     `json:"missing,omitempty"`     // see describeMissing
 	// Unconfirmed is set if the source has not responded to a fetch since the last request.Confirm.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Idle is how long the source's high watermark has been unchanged. Unless Grew is set, the leader has seen no change,
 	// so it may be longer.
-	Idle time.Duration `json:"idle,omitempty"`
-	Grew bool          `json:"grew,omitempty"`
+	Idle      time.Duration `json:"idle,omitempty"`
+	Grew      bool          `json:"grew,omitempty"`
+	FirstCopy bool          `json:"first_copy,omitempty"` // see firstCopy
 	// Saved is set for an orphan whose records are all in TOPIC.lost.
 	Saved bool `json:"saved,omitempty"`
 
 	// These describe a partition that is copied to the former source. Copied is set if the stored mark is at the log end offset.
 	Copied   bool `json:"copied,omitempty"`
-	CaughtUp bool `json:"caught_up,omitempty"` // see caughtUpLag
+	CaughtUp bool `json:"caught_up,omitempty"` // see copyback.CaughtUpLag
 	Expiring bool `json:"expiring,omitempty"`  // see wire.LinkLag.Expiring
 }
 
-type openTransaction struct {
-	Producer int64 `json:"producer"`
-	First    int64 `json:"first"`
-}
-
 func (p *partitionReport) topicPartition() topicPartition {
-	return topicPartition{p.Topic, p.Partition}
+	return topicPartition{Topic: p.Topic, Partition: p.Partition}
 }
 
 func (r *report) byPartition() map[topicPartition]*partitionReport {
@@ -76,6 +75,10 @@ func (r *report) lag() (lag wire.LinkLag) {
 			lag.Expiring++
 		}
 	}
+	lag.FirstCopy = lag.SecondsBehind > health.MaxLinkLag.Seconds() &&
+		r.all(func(p *partitionReport) bool { return p.FirstCopy || p.SecondsBehind <= health.MaxLinkLag.Seconds() })
+	lag.AccessCommands = r.AccessCommands
+	lag.ConflictingGroups = r.ConflictingGroups
 	lag.LateWrites = r.LateWrites
 	lag.HidesInternalTopics = r.HidesTopics
 	return lag
@@ -152,13 +155,11 @@ func (r *runningLink) localReport(l *controller.Link) report {
 	out, endsOf := report{Problems: r.problems.all()}, partition.Mirror.Ends
 	out.LateWrites = len(out.Problems) > 0 && r.lateWrites.Load() // a broker that no longer watches has no problems
 	out.HidesTopics = r.hidesCoordinators.Load()
-	if at := r.copier.throttledAt.Load(); at != nil {
-		out.Throttled = r.now().Sub(*at) < throttlePeriod
-	}
+	out.Throttled = r.traffic.ExceedsQuota(r.now())
 	if l.State == controller.LinkHolding {
 		endsOf = partition.Mirror.FinalEnds
 	}
-	r.forEachLedPartition(reportedTopics(r.Quorum.Image(), l.Name), func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
+	r.node().ForEachLed(reportedTopics(r.Quorum.Image(), l.Name), func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		ends, err := endsOf(m)
 		if err != nil {
 			return
@@ -167,14 +168,21 @@ func (r *runningLink) localReport(l *controller.Link) report {
 		p.End, p.Next, p.LastEpoch = int64(ends.High), int64(ends.Next), int32(ends.LastEpoch)
 		p.LogStart = new(int64(ends.Start))
 		for _, open := range m.OpenTransactions() {
-			p.Open = append(p.Open, openTransaction{int64(open.ID), int64(open.TxnStart)})
+			p.Open = append(p.Open, copying.OpenTransaction{Producer: int64(open.ID), First: int64(open.TxnStart)})
 			p.OpenEpochs = append(p.OpenEpochs, open.Epoch)
 		}
 		r.copier.addProgress(m, &p)
 		out.Partitions = append(out.Partitions, p)
 	})
 	out.Problems = append(out.Problems, out.incompleteNotes()...)
-	r.back.addReport(&out)
+	r.addBackReport(&out)
+	r.firstCopy.mark(r.now(), out.Partitions)
+	if e, ok := errors.AsType[*accessError](r.problems.err()); ok {
+		out.AccessCommands = e.commands
+	}
+	if e, ok := errors.AsType[*conflictError](r.problems.err()); ok {
+		out.ConflictingGroups = slices.Sorted(slices.Values(e.groups))
+	}
 	r.copier.mu.Lock()
 	defer r.copier.mu.Unlock()
 	out.Events = slices.Clone(r.copier.events)
@@ -205,7 +213,7 @@ func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedSeq != c.confirmSeq
 	if m.err == nil {
 		p.State, p.Error = wire.LinkCopying, ""
-	} else if p.Error = summary(lines(m.err)); isStopped(m.err) {
+	} else if p.Error = summary(lines(m.err)); copying.IsStopped(m.err) {
 		p.State = wire.LinkStopped
 	}
 }
@@ -234,16 +242,18 @@ func (s *source) gather(ctx context.Context) *report {
 		all.LateWrites = all.LateWrites || r.LateWrites
 		all.HidesTopics = all.HidesTopics || r.HidesTopics
 		all.Throttled = all.Throttled || r.Throttled
+		all.AccessCommands = append(all.AccessCommands, r.AccessCommands...)
+		all.ConflictingGroups = append(all.ConflictingGroups, r.ConflictingGroups...)
 	})
 	reports := all.byPartition()
 	all.Partitions = nil
 	topics := reportedTopics(image, s.opened.Name)
 	if copiesBack(image) {
-		topics = returningTopics(image)
+		topics = copyback.Topics(image)
 	}
 	for _, t := range topics {
 		for _, part := range t.Partitions {
-			at := topicPartition{t.Name, int32(part.ID)}
+			at := topicPartition{Topic: t.Name, Partition: int32(part.ID)}
 			p := reports[at]
 			if p == nil {
 				p = new(unknownPartition(at, fmt.Sprintf("its leader in cluster %s (%d) does not serve it", image.ClusterID(), part.Leader)))
@@ -291,6 +301,11 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 	if MayReturn(l) && !isGoingBack(l) {
 		out.Notes = s.backNotes(all)
 	}
+	out.Return = phaseOf(l, s.Quorum.Image())
+	if out.Return == wire.ReturnComplete { // only the alert needs this as a problem
+		out.Notes = lines(goingBackError(l))
+		out.Problems = sorted(lines(all.unreachable))
+	}
 	if l.Standby && l.State == controller.LinkFollowing {
 		out.Switch = s.remaining(ctx, l, all)
 	}
@@ -335,7 +350,7 @@ func (s *Service) Figures(emit func(link string, lag wire.LinkLag, bytes int64, 
 	for _, l := range s.Quorum.Image().Links() {
 		if r := s.runningFor(l); r != nil {
 			own := r.localReport(l)
-			emit(l.Name, own.lag(), r.copier.bytes.Load()+r.back.bytes.Load(), len(own.Problems))
+			emit(l.Name, own.lag(), r.traffic.Bytes(), len(own.Problems))
 		}
 	}
 }

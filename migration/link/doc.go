@@ -32,13 +32,14 @@
 // (late.go). A link that mirrors __consumer_offsets compares it with the source's OffsetFetch before a switchover (switch_offsets.go).
 //
 // `link back` copies the records since such a switchover to the source (back.go). Every broker does so for the partitions that it leads
-// (back_copier.go, back_sender.go), exactly once (back_mark.go). The progress is in a topic (back_store.go).
+// (package copyback), unless the source would expose them (back_access.go). One broker sets the groups' offsets there (back_offsets.go).
 //
 // Package node runs the Service, and package broker passes requests to it. Read service.go first, then requests.go.
 //
 // Subpackages:
 //
 //   - wire defines the link messages, which package cli shares.
+//   - internal/copyback is the copier for `link back`, and internal/copying has what it shares with copier.go.
 //   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and
 //     markers.
 //   - internal/offsetmap translates the groups' offsets for `link back`.

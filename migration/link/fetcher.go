@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // fetcher fetches from one broker of the source, as a consumer with an incremental fetch session (KIP-227). It uses
@@ -69,7 +70,7 @@ func (f *fetcher) run(ctx context.Context) {
 		f.recompare()
 		if f.updateMembers(); len(f.members) == 0 {
 			f.sessionEpoch = 0
-			f.wait(ctx, time.Hour, f.wake)
+			f.node().Wait(ctx, time.Hour, f.wake)
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {
@@ -136,7 +137,7 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 	req.MinBytes = 1
 	req.MaxBytes = f.maxFetchBytes()
 	if enforcesDelays(f.Quorum.Image()) {
-		req.UnknownTags = undelayed()
+		req.UnknownTags = copying.Undelayed()
 	}
 	if req.SessionID, req.SessionEpoch = f.session, f.sessionEpoch; f.sessionEpoch == 0 {
 		maps.Copy(f.changed, f.members)
@@ -206,7 +207,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		f.confirmedSeq = f.seenSeq
 		f.mu.Unlock()
 	} else {
-		f.throttledAt.Store(new(sentAt))
+		f.traffic.NoteQuota(sentAt)
 	}
 	if pause := f.throttle(bytes, sentAt); pause > 0 {
 		env.Sleep(ctx, f.Env.Clock, pause)

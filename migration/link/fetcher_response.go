@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -24,7 +25,7 @@ func (f *fetcher) applyResponse(ctx context.Context, resp *partitionResponse, se
 	case diverges(resp.FetchResponseTopicPartition):
 		return source.rollBack(ctx, resp.FetchResponseTopicPartition)
 	case len(resp.RecordBatches) >= kafkaproto.PrefixLen && kafkaproto.Batch(resp.RecordBatches).Magic() < 2:
-		return stoppedError{fmt.Errorf("offset %d uses a message format older than Kafka 0.11, which links do not support", m.from)}
+		return copying.Stopped(fmt.Errorf("offset %d uses a message format older than Kafka 0.11, which links do not support", m.from))
 	}
 	if m.sourceEnd == kafkaproto.NoOffset { // only the owner changes it
 		m.inheritedEnd = kafkaproto.Offset(resp.HighWatermark)
@@ -124,8 +125,9 @@ func (f *fetcher) outOfRange(ctx context.Context, m *mirror) error {
 		m.overlap = overlap{pending: start < m.from, from: start}
 		return nil
 	case start <= m.from:
-		return stoppedError{fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, so this mirror may have the only copy of its last records: "+
-			"save them, then %s", m.from, m.lastEpoch, copyAgain(m.Topic))}
+		return copying.Stopped(fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, so this mirror may have the only copy of its last records: "+
+			"save them, then %s", m.from, m.lastEpoch, copyAgain(m.Topic)))
+
 	case ends.Local < ends.Next:
 		if err := m.Cut(ends.Local); err != nil {
 			return err

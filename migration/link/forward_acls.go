@@ -13,14 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // maxACLDelay is how long a node keeps forwarding although the link fails to copy a restriction.
 const maxACLDelay = time.Minute
 
 var (
-	errACLsNotEnforced = stoppedError{errors.New("a node without the source's ACLs forwards nothing: set authorizer.class.name, and do not skip acls")}
-	errACLsNotCopied   = stoppedError{errors.New("requests are not forwarded until the source's ACLs are copied: resolve the link's other problems")}
+	errACLsNotEnforced = copying.Stopped(errors.New("a node without the source's ACLs forwards nothing: set authorizer.class.name, and do not skip acls"))
+	errACLsNotCopied   = copying.Stopped(errors.New("requests are not forwarded until the source's ACLs are copied: resolve the link's other problems"))
 )
 
 func (s *source) checkEnforcesACLs(ctx context.Context) error {
@@ -46,7 +47,7 @@ func (s *source) compareACLs(ctx context.Context) error {
 	case l == nil:
 		return errACLsNotCopied
 	case err != nil && s.aclDelays.isStale(s.now()):
-		return stoppedError{wrapError("requests are not forwarded while the source's ACLs cannot be read", err)}
+		return copying.Stopped(wrapError("requests are not forwarded while the source's ACLs cannot be read", err))
 	case err != nil:
 		return err
 	}

@@ -113,12 +113,12 @@ func (c *clientLedger) NoteMember(group, id string) { c.note(memberKey(group, id
 
 // NoteCommit implements gateway.Upstream.
 func (c *clientLedger) NoteCommit(group, topic string, partition int32) {
-	c.note(commitKey(group, topicPartition{topic, partition}))
+	c.note(commitKey(group, topicPartition{Topic: topic, Partition: partition}))
 }
 
 // NoteBatch implements gateway.Upstream.
 func (c *clientLedger) NoteBatch(topic string, partition int32, producer kafkaproto.ProducerID) {
-	c.note(batchKey(topicPartition{topic, partition}, producer))
+	c.note(batchKey(topicPartition{Topic: topic, Partition: partition}, producer))
 }
 
 // NoteTransaction implements forwarding.Source.
@@ -142,7 +142,7 @@ func (c *clientLedger) noteCopied(m *mirror, records []byte, staysAtSource func(
 		case m.Topic == kafkaproto.OffsetsTopic:
 			for _, commit := range commitsIn(b) {
 				if !staysAtSource(commit.Topic) {
-					c.noteDirect(directWriter{"group " + commit.Group, commitKey(commit.Group, topicPartition{commit.Topic, commit.Partition}), inherited}, now)
+					c.noteDirect(directWriter{"group " + commit.Group, commitKey(commit.Group, topicPartition{Topic: commit.Topic, Partition: commit.Partition}), inherited}, now)
 				}
 			}
 		case kafkaproto.InternalTopic(m.Topic):

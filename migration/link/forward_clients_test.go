@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 func TestLedgerKnowsAnIdleTransactionUntilItsTimeout(t *testing.T) {
@@ -15,7 +16,7 @@ func TestLedgerKnowsAnIdleTransactionUntilItsTimeout(t *testing.T) {
 	isDirect := func(epoch kafkaproto.ProducerEpoch) bool {
 		r, known := c.report(), knownClients{forwarded: map[clientKey]bool{}, transactions: map[clientKey]bool{}}
 		known.add(r)
-		p := partitionReport{Open: []openTransaction{{Producer: 7}}, OpenEpochs: []kafkaproto.ProducerEpoch{epoch}}
+		p := partitionReport{Open: []copying.OpenTransaction{{Producer: 7}}, OpenEpochs: []kafkaproto.ProducerEpoch{epoch}}
 		return slices.Equal(known.directTransactions(&p), p.Open)
 	}
 	c.NoteTransaction(7, 3)

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/concurrency/coalesce"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/system/monotime"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // minReloadInterval limits the load that clients' errors put on the source.
@@ -58,7 +59,7 @@ func (r *reloaded[T]) reload() <-chan struct{} {
 func (r *reloaded[T]) run(load func(*source, context.Context) (*T, error)) {
 	_ = r.u.with(func(ctx context.Context, s *source) error { // with reports the error
 		value, err := load(s, ctx)
-		if err == nil || isStopped(err) {
+		if err == nil || copying.IsStopped(err) {
 			r.last.Store(&loaded[T]{value, s.opened.Peer})
 		}
 		return err

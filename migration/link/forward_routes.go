@@ -89,7 +89,7 @@ func (u *upstream) Sync() {
 // awaitBriefly waits for a load, unless that may be waiting for a broker that does not respond.
 func (u *upstream) awaitBriefly(done <-chan struct{}) {
 	if health := u.health.Load(); health == nil || !health.unreachable && len(health.silent) == 0 {
-		u.s.wait(context.Background(), briefWait, done)
+		u.s.node().Wait(context.Background(), briefWait, done)
 	}
 }
 

@@ -80,7 +80,7 @@ func (gr groupReader) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (of
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 && p.Offset >= 0 {
-				offsets = append(offsets, offset{topicPartition: topicPartition{gr.Rename + t.Topic, p.Partition}, Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: textOf(p.Metadata)})
+				offsets = append(offsets, offset{topicPartition: topicPartition{Topic: gr.Rename + t.Topic, Partition: p.Partition}, Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: textOf(p.Metadata)})
 			} else if gr.topics.selects(t.Topic) {
 				err = errors.Join(err, gr.sourceError(p.ErrorCode, "Describe", "--topic "+t.Topic))
 			}
@@ -116,7 +116,7 @@ func (gr groupReader) readShareOffsets(ctx context.Context, names []string) (map
 func (gr groupReader) startOffsetsOf(topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) (offsets []offset, err error) {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			at := topicPartition{gr.Rename + t.Topic, p.Partition}
+			at := topicPartition{Topic: gr.Rename + t.Topic, Partition: p.Partition}
 			if p.ErrorCode == 0 && p.StartOffset >= 0 {
 				offsets = append(offsets, offset{topicPartition: at, Offset: p.StartOffset, Epoch: -1})
 			} else if gr.topics.selects(t.Topic) {

@@ -207,7 +207,11 @@ func (c *cluster) access() *cli.LinkAccess { return &cli.LinkAccess{Bootstrap: c
 
 func (c *cluster) linkTo(source *cluster, settings cli.LinkSettings) {
 	c.t.Helper()
-	_, err := c.command(cli.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true})
+	r := cli.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true}
+	if !settings.Readable {
+		r.Mode = "standby"
+	}
+	_, err := c.command(r)
 	must(c.t, err)
 }
 

@@ -257,7 +257,7 @@ func TestSourceWithOldFetchVersionGetsARemedy(t *testing.T) {
 			}
 		}
 	})
-	_, err := standby.command(cli.LinkRequest{Op: "create", Source: source.access})
+	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access})
 	wantError(t, err, "Fetch only up to version 12")
 	wantError(t, err, "MirrorMaker 2")
 }

@@ -63,7 +63,7 @@ func TestNodeSignsOnlyForListedHostsOverVerifiedTLS(t *testing.T) {
 	} {
 		access := iamAccess(t, msk)
 		c.change(access)
-		_, err := c.cluster.command(cli.LinkRequest{Op: "create", Source: access})
+		_, err := c.cluster.command(cli.LinkRequest{Op: "create", Mode: "standby", Source: access})
 		if text := fmt.Sprint(err); !strings.Contains(text, c.want) || strings.Contains(text, "hush") {
 			t.Errorf("got %v, want %q", err, c.want)
 		}

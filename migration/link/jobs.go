@@ -25,7 +25,7 @@ func (s *Service) ReportJobs(report func(jobs.Sample)) {
 			continue
 		}
 		queue := jobs.Queue{Done: r.copier.offsets.Load()}
-		s.forEachLedPartition(mirrorsOf(image, l.Name), func(_ *controller.Topic, at topicPartition, led partition.Mirror) {
+		s.node().ForEachLed(mirrorsOf(image, l.Name), func(_ *controller.Topic, at topicPartition, led partition.Mirror) {
 			sample := jobs.Sample{Job: jobs.Link, Scope: jobs.Scope{Link: l.Name, Topic: at.Topic, Partition: at.Partition}, Periodic: true}
 			r.copier.completeSample(led.P.ID(), led, &sample)
 			report(sample)

@@ -24,96 +24,68 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
 // switchRecord is stored in the metadata change that decides a switchover.
 type switchRecord struct {
-	Topics map[string][]boundary `json:"topics"` // by the source's topic ID, then by partition
-	Names  map[string]string     `json:"names"`  // of the switched topics at the source, by ID
+	Topics map[string][]copying.Boundary `json:"topics"` // by the source's topic ID, then by partition
+	Names  map[string]string             `json:"names"`  // of the switched topics at the source, by ID
 	// Switched is like Topics, but never advances, and has all open transactions. `link back` starts there. Release 0.7.0 omits it.
-	Switched map[string][]boundary `json:"switched,omitzero"`
+	Switched map[string][]copying.Boundary `json:"switched,omitzero"`
 	// Unsaved lists the topics in which late writes were found. Only `link save` clears it, because the source may become
 	// unreachable, or delete them.
 	Unsaved []string `json:"unsaved,omitempty"`
 	// Users has the hashOfCredential of each SCRAM user at the switch, by userKey. Release 0.7.0 omits it.
 	Users map[string]int64 `json:"users,omitempty"`
+	// Passwords has the credentials that this cluster has, or has had and the source still has, by userKey. Until it is set, Users
+	// stands in for it. Release 0.9.0 omits it.
+	Passwords map[string]sharedPassword `json:"passwords,omitzero"`
 	// Producer is the source's producer ID with which `link back` copies. Its records are no late writes.
 	Producer *int64 `json:"producer,omitempty"`
 }
 
-// boundary separates the records of a source partition that this cluster has from late writes.
-type boundary struct {
-	End  int64             `json:"end,omitempty"`
-	Open []openTransaction `json:"open,omitempty"`
-}
-
-// first returns the lowest offset that a late write can have.
-func (b boundary) first() int64 {
-	first := b.End
-	for _, open := range b.Open {
-		first = min(first, open.First)
-	}
-	return first
-}
-
-// precedes reports whether a batch is a late write, provided that it is committed.
-func (b boundary) precedes(batch kafkaproto.Batch) bool {
-	return int64(batch.BaseOffset()) >= b.End || slices.ContainsFunc(b.Open, func(open openTransaction) bool {
-		return open.Producer == int64(batch.ProducerID()) && open.First <= int64(batch.BaseOffset())
-	})
-}
-
-// advance returns the boundary after the late writes below an offset are saved.
-func (b boundary) advance(to int64) boundary {
-	next := boundary{End: max(b.End, to)}
-	if to < b.End {
-		for _, open := range b.Open {
-			next.Open = append(next.Open, openTransaction{open.Producer, max(open.First, to)})
-		}
-	}
-	return next
-}
-
-func (r *switchRecord) at(topic kafkaproto.TopicID, partition int32) *boundary {
+func (r *switchRecord) at(topic kafkaproto.TopicID, partition int32) *copying.Boundary {
 	id := topic.String()
 	for len(r.Topics[id]) <= int(partition) {
-		r.Topics[id] = append(r.Topics[id], boundary{})
+		r.Topics[id] = append(r.Topics[id], copying.Boundary{})
 	}
 	return &r.Topics[id][partition]
 }
 
 // boundaryOf is like at, but does not change the record.
-func (r *switchRecord) boundaryOf(topic kafkaproto.TopicID, partition int32) boundary {
+func (r *switchRecord) boundaryOf(topic kafkaproto.TopicID, partition int32) copying.Boundary {
 	return elementOr(r.Topics[topic.String()], partition)
 }
 
 // sharedBoundary returns the boundary at the switch. It is zero for a later partition.
-func (r *switchRecord) sharedBoundary(topic kafkaproto.TopicID, partition int32) boundary {
+func (r *switchRecord) sharedBoundary(topic kafkaproto.TopicID, partition int32) copying.Boundary {
 	return elementOr(r.Switched[topic.String()], partition)
 }
 
-func elementOr(boundaries []boundary, partition int32) boundary {
+func elementOr(boundaries []copying.Boundary, partition int32) copying.Boundary {
 	if int(partition) < len(boundaries) {
 		return boundaries[partition]
 	}
-	return boundary{}
+	return copying.Boundary{}
 }
 
 func (r *switchRecord) advance(read *sourceTail) {
 	b := r.at(read.topic.TopicID, read.Partition)
-	*b = b.advance(read.next)
+	*b = b.Advance(read.next)
 }
 
 // recordSwitch adds the ends of the mirrors to the link that is about to be stored. all must have a report of each
 // partition. A record that is still copied after that report counts as a late write too, which is the safe error.
 // A second call, with fewer open transactions, keeps Switched.
 func (s *source) recordSwitch(l *controller.Link, all *report) {
-	record := &switchRecord{Topics: map[string][]boundary{}, Names: map[string]string{}}
+	record := &switchRecord{Topics: map[string][]copying.Boundary{}, Names: map[string]string{}}
 	image := s.Quorum.Image()
 	for _, p := range all.Partitions {
 		if t, ok := image.Topic(p.Topic); ok && t.MirroredBy() == l.Name {
-			*record.at(t.Origin.SourceID, p.Partition) = boundary{max(p.End, 0), slices.Clone(p.Open)}
+			*record.at(t.Origin.SourceID, p.Partition) = copying.Boundary{End: max(p.End, 0), Open: slices.Clone(p.Open)}
 			record.Names[t.Origin.SourceID.String()] = s.sourceName(t.Name)
 		}
 	}
@@ -144,7 +116,7 @@ var errSourceUnreachable = errors.New("cannot check the source for late writes")
 // isGone reports whether an error may mean that the source is retired, unlike a failed authentication or TLS handshake.
 func isGone(err error) bool {
 	op, isNet := errors.AsType[*net.OpError](err)
-	return isNet && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || isStopped(err) // see checkCluster
+	return isNet && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || copying.IsStopped(err) // see checkCluster
 }
 
 // checkUnlisted returns an error unless the source confirms that topics do not exist. Its list of all topics silently
@@ -196,7 +168,7 @@ func (s *source) grownLogs(ctx context.Context, record *switchRecord, copying bo
 			if p.Partition < 0 || int(p.Partition) >= len(t.Partitions) {
 				return nil, fmt.Errorf("the source lists only some partitions of %s", name)
 			}
-			at := topicPartition{s.Rename + name, p.Partition}
+			at := topicPartition{Topic: s.Rename + name, Partition: p.Partition}
 			partitions = append(partitions, at)
 			tails[at] = &sourceTail{topicPartition: at, topic: t, leader: p.Leader, boundary: record.boundaryOf(t.TopicID, p.Partition), copier: record.Producer}
 		}
@@ -229,9 +201,9 @@ func (s *source) withoutCopies(ctx context.Context, record *switchRecord, grown 
 	}
 	var keys []string
 	for _, tail := range grown {
-		keys = append(keys, markKey(*record.Producer, tail.topic.TopicID, tail.Partition))
+		keys = append(keys, copyback.MarkKey(*record.Producer, tail.topic.TopicID, tail.Partition))
 	}
-	var marks []*copyMark
+	var marks []*copyback.Mark
 	err := s.retry(ctx, settleTimeout, func() (err error) {
 		marks, err = s.readMarks(ctx, keys)
 		return err
@@ -240,11 +212,11 @@ func (s *source) withoutCopies(ctx context.Context, record *switchRecord, grown 
 		return nil, err
 	}
 	for i, tail := range grown {
-		m := cmp.Or(marks[i], &copyMark{})
+		m := cmp.Or(marks[i], &copyback.Mark{})
 		tail.own = m.Own
-		next := tail.own.pass(tail.boundary.first())
-		_, isPending := m.pendingOf(tail.end-next, nil)
-		if _, isDeleted := m.pendingOf(tail.start-next, nil); isDeleted && next >= m.At { // before it was read back
+		next := tail.own.Pass(tail.boundary.First())
+		isPending := m.IsPending(tail.end - next)
+		if m.IsPending(tail.start-next) && next >= m.At { // before it was read back
 			tail.own = append(slices.Clone(m.Own), [2]int64{next, tail.start})
 		}
 		if next < tail.end && (!copying || !isPending) {
@@ -429,7 +401,7 @@ func (s *source) saveTail(ctx context.Context, tail *sourceTail, deadline time.T
 		return 0, errSaveAgain
 	}
 	shape := s.mirrorOf(tail.topic, len(slices.Collect(s.Quorum.Image().Brokers())))
-	rewriter := lostRewriter{topic: tail.topic.TopicID, from: kafkaproto.Offset(tail.boundary.first())}
+	rewriter := lostRewriter{topic: tail.topic.TopicID, from: kafkaproto.Offset(tail.boundary.First())}
 	err = s.readTail(ctx, tail, func(late []byte) error {
 		if s.now().After(deadline) {
 			return errSaveAgain

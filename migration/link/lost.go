@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/internal/gapcheck"
 	"github.com/streambus/streambus/partition"
 )
@@ -55,7 +56,7 @@ func (r remote) saveLostFrom(ctx context.Context, from kafkaproto.Offset) (recor
 	case m.saved.from <= from && m.saved.to == ends.Next:
 		return m.saved.records, nil
 	case ends.Next-from > math.MaxInt32:
-		return 0, stoppedError{fmt.Errorf("the source lacks offsets %d to %d, too many for %s: save them, then %s", from, ends.Next-1, m.Topic+lostSuffix, copyAgain(m.Topic))}
+		return 0, copying.Stopped(fmt.Errorf("the source lacks offsets %d to %d, too many for %s: save them, then %s", from, ends.Next-1, m.Topic+lostSuffix, copyAgain(m.Topic)))
 	}
 	topic, ok := r.copier.Quorum.Image().TopicByID(m.P.ID().Topic)
 	if !ok {
@@ -141,7 +142,7 @@ func (t *lostRewriter) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, erro
 func (s *source) sendLost(ctx context.Context, at topicPartition, partitions int, replicas int16, batches []byte) error {
 	t, err := s.lostTopic(ctx, at, partitions, replicas)
 	if err == nil {
-		_, err = callNode[any](ctx, s, t.Partitions[at.Partition].Leader, opSaveLost, request{Lost: &lostBatches{topicPartition{t.Name, at.Partition}, batches}})
+		_, err = callNode[any](ctx, s, t.Partitions[at.Partition].Leader, opSaveLost, request{Lost: &lostBatches{topicPartition{Topic: t.Name, Partition: at.Partition}, batches}})
 	}
 	return err
 }
@@ -157,7 +158,7 @@ func (s *source) lostTopic(ctx context.Context, at topicPartition, partitions in
 	case !exists:
 		s.Env.Rand.Read(want.ID[1:])
 	case !t.KeepsLost():
-		return nil, stoppedError{errors.New("another topic has that name")}
+		return nil, copying.Stopped(errors.New("another topic has that name"))
 	case int(at.Partition) < len(t.Partitions):
 		return t, nil
 	default:

@@ -127,7 +127,7 @@ func TestDryRunListsAllObjections(t *testing.T) {
 	t.Parallel()
 	source := startWithAuthorizer(t)
 	source.createTopics(topic)
-	startSource(t).rejects(cli.LinkRequest{Op: "create", Source: source.access(), DryRun: true},
+	startSource(t).rejects(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), DryRun: true},
 		"3 objections", "topics of its own", "exists here with other content", "has no authorizer")
 }
 
@@ -406,7 +406,7 @@ func TestHiddenTopicsBlockSwitchAndDeletion(t *testing.T) {
 	must(t, source.local.ProduceSync(t.Context(), &kgo.Record{Topic: "payroll"}).FirstErr())
 	hide("payroll")
 	standby := startWithAuthorizer(t)
-	standby.accepts(cli.LinkRequest{Op: "create", Source: source.access()}, "not copied (payroll)")
+	standby.accepts(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access()}, "not copied (payroll)")
 	standby.rejects(switchLink, "not copied (payroll)")
 	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"exclude-topics"}, Settings: cli.LinkSettings{ExcludeTopics: "payroll"}})
 	standby.accepts(switchLink)
@@ -416,4 +416,12 @@ func TestHiddenTopicsBlockSwitchAndDeletion(t *testing.T) {
 	_, err := source.admin.DeleteACLs(t.Context(), acl)
 	must(t, err)
 	standby.accepts(deleteLink)
+}
+
+func TestNewLinkNeedsAMode(t *testing.T) {
+	t.Parallel()
+	source, c := startSource(t), startCluster(t, 1)
+	for _, settings := range []cli.LinkSettings{{}, {Topics: topic}} {
+		c.rejects(cli.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true}, "--mode readable:", "--mode standby:", "--mode forwarding:", "--back ADDRESS:")
+	}
 }

@@ -54,7 +54,7 @@ var errPartialPair = errors.New("paired clusters copy all topics and groups, and
 	"--back cannot be combined with a filter, --rename, --readable, another --mode or --skip groups")
 
 // requestedMode returns the mode that a link has after a request. old is the existing link, or nil. It keeps its mode
-// unless the request names another, whatever the other settings are. Only a new link's default depends on its filters.
+// unless the request names another, whatever the other settings are.
 func requestedMode(r *request, old *controller.Link) (string, error) {
 	named := r.Mode
 	if r.Settings.Readable {
@@ -74,10 +74,8 @@ func requestedMode(r *request, old *controller.Link) (string, error) {
 		return named, nil
 	case old != nil:
 		return modeOf(old), nil
-	case isPartial(&r.Settings):
-		return modeReadable, nil
 	}
-	return modeStandby, nil
+	return "", wire.ErrModeRequired
 }
 
 // checkMode returns an error if the link's mode does not allow its settings, or if old cannot change into it.
@@ -89,7 +87,7 @@ func (s *source) checkMode(old *controller.Link) error {
 		return errors.New("a standby keeps the names of the source's topics: --rename needs --mode readable")
 	case l.Standby && isPartial(&s.LinkSettings) && !s.hasMigrationLevel():
 		return fmt.Errorf("a standby with a filter needs %s %d", controller.StreambusVersion, migrationLevel)
-	case s.Forwarding && (s.groups != filter{} || !s.copies("groups") || !s.copies("acls")):
+	case s.Forwarding && l.State != controller.LinkLeading && (s.groups != filter{} || !s.copies("groups") || !s.copies("acls")):
 		return errors.New("a forwarding link copies all groups and ACLs: it cannot have a group filter, --skip groups or --skip acls")
 	case s.Forwarding && !s.hasMigrationLevel(): // an older node would redirect its clients
 		return fmt.Errorf("a forwarding link needs %s %d", controller.StreambusVersion, migrationLevel)

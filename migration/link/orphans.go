@@ -101,7 +101,7 @@ func (s *source) deleteSavedOrphans(ctx context.Context, orphans []*controller.T
 	reports := s.gather(ctx).byPartition()
 	for _, t := range orphans {
 		isUnsaved := func(p *controller.Partition) bool {
-			report := reports[topicPartition{t.Name, int32(p.ID)}]
+			report := reports[topicPartition{Topic: t.Name, Partition: int32(p.ID)}]
 			return report == nil || !report.Saved
 		}
 		if slices.ContainsFunc(t.Partitions, isUnsaved) || s.following() == nil {

@@ -196,7 +196,7 @@ func (s *Service) localGroups(ctx context.Context) (local []groups.GroupOverview
 func aheadOf(ends map[topicPartition]offset, g groups.GroupOverview) (rows []groups.CommitOffset) {
 	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
-			if end, ok := ends[topicPartition{t.Topic, int32(p.Partition)}]; ok && int64(p.Offset) > end.Offset {
+			if end, ok := ends[topicPartition{Topic: t.Topic, Partition: int32(p.Partition)}]; ok && int64(p.Offset) > end.Offset {
 				rows = append(rows, end.commit(t.TopicID))
 			}
 		}

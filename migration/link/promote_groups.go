@@ -84,7 +84,7 @@ func (run *runningLink) localGroupLags(ctx context.Context, ends []offset) *grou
 	for _, end := range ends {
 		endOf[end.topicPartition] = end.Offset
 	}
-	run.forEachLedPartition([]*controller.Topic{t}, func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
+	run.node().ForEachLed([]*controller.Topic{t}, func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		offsets, err := offsetlog.Read(ctx, m)
 		if err != nil {
 			run.Logger.Warn("reading group offsets failed", "link", run.opened.Name, "partition", at.String(), "error", err)
@@ -100,7 +100,7 @@ func (run *runningLink) localGroupLags(ctx context.Context, ends []offset) *grou
 func (run *runningLink) sumGroupLags(offsets map[offsetlog.Key]int64, ends map[topicPartition]int64) []wire.LinkGroup {
 	lags := map[string]wire.LinkGroup{}
 	for key, committed := range offsets {
-		end, mirrored := ends[topicPartition{key.Topic, key.Partition}]
+		end, mirrored := ends[topicPartition{Topic: key.Topic, Partition: key.Partition}]
 		if !mirrored || committed < 0 || !run.groups.selects(key.Group) {
 			continue
 		}
@@ -134,7 +134,7 @@ func (run *runningLink) gatherGroupLags(ctx context.Context, mirrors *report) ([
 		group := &all.Groups[i]
 		group.SecondsBehind = cmp.Or(all.Ages[group.Group], -1)
 		if run.mirrorsCoordinators() && partitions > 0 { // the link copies __consumer_offsets like any topic
-			if p := byPartition[topicPartition{kafkaproto.OffsetsTopic, int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
+			if p := byPartition[topicPartition{Topic: kafkaproto.OffsetsTopic, Partition: int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
 				group.SecondsBehind = p.SecondsBehind
 			}
 		}

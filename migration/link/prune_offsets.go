@@ -94,7 +94,7 @@ func (s *source) staleOffsets(g groups.GroupOverview, atSource []offset) (stale 
 	for _, t := range g.Topics {
 		var partitions []kafkaproto.PartitionID
 		for _, p := range t.Partitions {
-			if !has[topicPartition{t.Topic, int32(p.Partition)}] {
+			if !has[topicPartition{Topic: t.Topic, Partition: int32(p.Partition)}] {
 				partitions = append(partitions, p.Partition)
 			}
 		}

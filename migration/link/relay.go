@@ -187,7 +187,7 @@ func (s *source) relayProduce(ctx context.Context, client *gateway.Client, req *
 	pending := map[topicPartition]bool{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			at := topicPartition{t.Topic, p.Partition}
+			at := topicPartition{Topic: t.Topic, Partition: p.Partition}
 			if pending[at] {
 				return nil, fmt.Errorf("the request names %s twice", at)
 			}
@@ -205,8 +205,8 @@ func (s *source) relayProduce(ctx context.Context, client *gateway.Client, req *
 		for _, t := range result.(*kmsg.ProduceResponse).Topics {
 			for _, p := range t.Partitions {
 				if !isTakeoverPending(p.ErrorCode) {
-					results[topicPartition{t.Topic, p.Partition}] = p
-					delete(pending, topicPartition{t.Topic, p.Partition})
+					results[topicPartition{Topic: t.Topic, Partition: p.Partition}] = p
+					delete(pending, topicPartition{Topic: t.Topic, Partition: p.Partition})
 				}
 			}
 		}
@@ -220,7 +220,7 @@ func (s *source) relayProduce(ctx context.Context, client *gateway.Client, req *
 	}
 	for _, t := range resp.Topics {
 		for i, p := range t.Partitions {
-			if result, ok := results[topicPartition{t.Topic, p.Partition}]; ok && result.ErrorCode != kafkaproto.ErrRequestTimedOut.Num {
+			if result, ok := results[topicPartition{Topic: t.Topic, Partition: p.Partition}]; ok && result.ErrorCode != kafkaproto.ErrRequestTimedOut.Num {
 				t.Partitions[i] = result
 			}
 		}
@@ -231,7 +231,9 @@ func (s *source) relayProduce(ctx context.Context, client *gateway.Client, req *
 func pendingBatches(req *kmsg.ProduceRequest, pending map[topicPartition]bool) *kmsg.ProduceRequest {
 	out := &kmsg.ProduceRequest{Version: req.Version, Acks: -1, TimeoutMillis: int32(relayTimeout.Milliseconds())}
 	for _, t := range req.Topics {
-		batches := slices.DeleteFunc(slices.Clone(t.Partitions), func(p kmsg.ProduceRequestTopicPartition) bool { return !pending[topicPartition{t.Topic, p.Partition}] })
+		batches := slices.DeleteFunc(slices.Clone(t.Partitions), func(p kmsg.ProduceRequestTopicPartition) bool {
+			return !pending[topicPartition{Topic: t.Topic, Partition: p.Partition}]
+		})
 		if len(batches) > 0 {
 			out.Topics = append(out.Topics, kmsg.ProduceRequestTopic{Topic: t.Topic, Partitions: batches})
 		}

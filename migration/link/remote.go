@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/internal/gapcheck"
 	"github.com/streambus/streambus/partition"
 )
@@ -36,7 +37,7 @@ func (r remote) fetch(ctx context.Context, from kafkaproto.Offset, lastEpoch kaf
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes = c.maxFetchBytes()
 	req.SessionEpoch = -1
-	req.UnknownTags = undelayed()
+	req.UnknownTags = copying.Undelayed()
 	req.Topics = []kmsg.FetchRequestTopic{{TopicID: m.sourceID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	for {
 		if _, err := m.Ends(); err != nil { // leadership has moved
@@ -65,7 +66,7 @@ func (r remote) listOffset(ctx context.Context, timestamp int64) (kafkaproto.Off
 	c, m := r.copier, r.mirror
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = m.Partition, m.sourceEpoch, timestamp
-	p.UnknownTags = undelayed()
+	p.UnknownTags = copying.Undelayed()
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: c.sourceName(m.Topic), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 	resp, err := req.RequestWith(ctx, r.leader)
@@ -95,14 +96,10 @@ func (r remote) configs(ctx context.Context) (topicConfigs, error) {
 	return configs, nil
 }
 
-// errLoading reports an empty read below the log end offset, which happens while a broker loads tiered records in the
-// background.
-var errLoading = errors.New("waiting for records, which may be in tiered storage")
-
-// awaitLoaded retries a read while it returns errLoading, for at most nodeTimeout.
+// awaitLoaded retries a read while it returns copying.ErrLoading, for at most nodeTimeout.
 func (r remote) awaitLoaded(ctx context.Context, read func() error) error {
 	for deadline := r.copier.now().Add(nodeTimeout); ; {
-		if err := read(); !errors.Is(err, errLoading) || r.copier.now().After(deadline) || !env.Sleep(ctx, r.copier.Env.Clock, minBackoff) {
+		if err := read(); !errors.Is(err, copying.ErrLoading) || r.copier.now().After(deadline) || !env.Sleep(ctx, r.copier.Env.Clock, copying.MinBackoff) {
 			return err
 		}
 	}
@@ -119,7 +116,7 @@ func (r remote) reader(ctx context.Context) gapcheck.Reader {
 			batches = p.RecordBatches
 			end = kafkaproto.Offset(p.HighWatermark)
 			if p.ErrorCode == 0 && len(batches) == 0 && from < end {
-				return fmt.Errorf("offset %d of the source: %w", from, errLoading)
+				return fmt.Errorf("offset %d of the source: %w", from, copying.ErrLoading)
 			}
 			return r.copier.sourceError(p.ErrorCode, "Read", "--topic "+r.copier.sourceName(r.mirror.Topic))
 		})
@@ -179,10 +176,10 @@ func (m *mirror) read(from kafkaproto.Offset, maxBytes int) ([]byte, []log.Abort
 			ends, err = m.Ends()
 		}
 		if err == nil && from < ends.Local { // local retention has just removed the records and their aborted transactions
-			err = errLoading
+			err = copying.ErrLoading
 		}
 	case len(batches) == 0:
-		err = errLoading
+		err = copying.ErrLoading
 	}
 	return batches, result.Aborted, err
 }

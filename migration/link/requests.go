@@ -12,6 +12,8 @@ import (
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/partition/interbroker"
 )
@@ -37,19 +39,13 @@ type request struct {
 
 	CompareOffsets bool `json:"compare_offsets,omitempty"` // for opReport: selects the offsetComparison
 
-	Marks     []storedMark    `json:"marks,omitempty"`
-	Positions []positionQuery `json:"positions,omitempty"`
+	Marks     []copyback.Entry         `json:"marks,omitempty"`
+	Positions []copyback.PositionQuery `json:"positions,omitempty"`
 
 	mayAlterUser func(name string) error // see broker.Links
 }
 
-// topicPartition identifies a partition by its topic name in this cluster.
-type topicPartition struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-}
-
-func (p topicPartition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+type topicPartition = copying.TopicPartition
 
 // offset is a committed offset or a log end offset of a partition, with its leader epoch.
 type offset struct {
@@ -154,7 +150,7 @@ func repeatedOnConflict(serve func(*Service, context.Context, *request) (any, er
 // The timeouts for serving a request, and for a call to a single broker.
 const (
 	requestTimeout = time.Minute
-	nodeTimeout    = 10 * time.Second
+	nodeTimeout    = copying.BrokerTimeout
 )
 
 // Serve implements broker.Links.

@@ -11,11 +11,12 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/coordinator"
-	"github.com/streambus/streambus/internal/concurrency/backoff"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copyback"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/partition/interbroker"
 )
@@ -62,7 +63,7 @@ type Service struct {
 	lostMu   sync.Mutex    // makes appendLost's duplicate check and append atomic
 	commits  commitOrders
 	upstream *upstream
-	marks    markStore
+	marks    copyback.Store
 
 	mu      sync.Mutex
 	links   map[string]*runningLink
@@ -73,8 +74,9 @@ type Service struct {
 type runningLink struct {
 	*source
 	copier            *copier
-	back              *backCopier
+	back              *copyback.Copier
 	problems          problems
+	firstCopy         firstCopy
 	tasks             map[string]*jobs.Meter // the sync tasks; constant after start
 	offsetsCopied     copyTimes
 	lateWrites        atomic.Bool // the last result of watchSource
@@ -93,7 +95,7 @@ func New(o Options) *Service {
 func (s *Service) Run(ctx context.Context) {
 	s.Quorum.Watch(func(next *controller.Image, _ controller.Changes) {
 		s.index.Store(next.LastIndex())
-		signal(s.changed)
+		copying.Signal(s.changed)
 	})
 	defer s.apply(ctx, controller.NewImage())
 	defer s.wakeFinders()
@@ -128,8 +130,8 @@ func (s *Service) apply(ctx context.Context, image *controller.Image) {
 			s.links[l.Name] = r
 			s.mu.Unlock()
 		}
-		signal(r.copier.wake)
-		signal(r.back.wake)
+		copying.Signal(r.copier.wake)
+		r.back.Wake()
 	}
 	s.wakeFinders()
 }
@@ -145,7 +147,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &runningLink{source: s.openSource(l), tasks: map[string]*jobs.Meter{}}
 	r.copier = newCopier(r.source)
-	r.back = newBackCopier(r.source)
+	r.back = r.newBackCopier()
 	var all sync.WaitGroup
 	r.stop = func() {
 		cancel()
@@ -157,9 +159,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *runningLink {
 	all.Go(func() { r.watchCoordinatorTopics(ctx) })
 	all.Go(func() { r.cancelOverdueSwitches(ctx) })
 	all.Go(func() { r.runCompactionGrants(ctx) })
-	all.Go(func() { r.back.run(ctx) })
-	all.Go(func() { r.back.watchRetention(ctx) })
-	all.Go(func() { r.back.runTombstoneReleases(ctx) })
+	all.Go(func() { r.back.Run(ctx) })
 	startTask := func(task string, interval time.Duration, work func(context.Context, *controller.Link) error) {
 		meter := new(jobs.Meter)
 		r.tasks[task] = meter
@@ -222,27 +222,12 @@ func (s *Service) awaitIndex(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// wait sleeps for d, or until wake is signalled. It returns false if ctx has ended.
-func (s *Service) wait(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	t := s.Env.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
+func (s *Service) node() copying.Node {
+	return copying.Node{ID: s.NodeID, Clock: s.Env.Clock, Config: s.Config, Quorum: s.Quorum, Partitions: s.Partitions}
 }
 
-// retry calls try until it succeeds or the timeout expires, and returns its last error.
 func (s *Service) retry(ctx context.Context, timeout time.Duration, try func() error) error {
-	deadline := s.now().Add(timeout)
-	for retries := 0; ; retries++ {
-		delay := backoff.Delay(2*time.Millisecond, 50*time.Millisecond, retries)
-		if err := try(); err == nil || s.now().After(deadline) || !env.Sleep(ctx, s.Env.Clock, delay) {
-			return err
-		}
-	}
+	return s.node().Retry(ctx, timeout, try)
 }
 
 func (s *Service) now() time.Time { return s.Env.Clock.Now() }
@@ -264,11 +249,4 @@ func stateChange(l *controller.Link, state controller.LinkState, epoch int32) co
 	c := controller.AlterLink{Link: *l}
 	c.Link.State, c.Link.Epoch, c.Link.Deadline = state, epoch, 0
 	return c
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

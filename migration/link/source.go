@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +22,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/security/mskiam"
 )
@@ -32,6 +36,10 @@ type source struct {
 	dial   func(ctx context.Context, address string) (net.Conn, error)
 	err    error // set if the client could not be created
 
+	seedsMu sync.Mutex
+	seeds   []string // sorted; see updateSeeds
+
+	traffic        copying.Throttle
 	aclDelays      aclDelays
 	holdEnd        monotime.Anchor                     // see holding
 	hasCoordinator [len(coordinatorTopics)]atomic.Bool // see noteCoordinators
@@ -129,9 +137,40 @@ func (s *source) metadata(ctx context.Context, names []string) (*kmsg.MetadataRe
 	}
 	resp, err := req.RequestWith(ctx, s.anyBroker())
 	if err != nil {
+		s.updateSeeds(nil)
 		return nil, err
 	}
-	return resp, s.checkCluster(textOf(resp.ClusterID))
+	err = s.checkCluster(textOf(resp.ClusterID))
+	if err != nil {
+		s.updateSeeds(nil)
+		return resp, err
+	}
+	s.updateSeeds(resp.Brokers)
+	return resp, nil
+}
+
+// updateSeeds makes the source's running brokers the seeds of a switched link, or without any, the configured addresses. The client sends every
+// few requests to a seed, so one that hangs would delay the copy of offsets long after the source has fenced it.
+func (s *source) updateSeeds(brokers []kmsg.MetadataResponseBroker) {
+	if s.client == nil || s.Quorum.Image().SwitchedLink() == nil {
+		return
+	}
+	var seeds []string
+	for _, b := range brokers {
+		seeds = append(seeds, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+	}
+	if len(seeds) == 0 {
+		seeds = slices.Clone(s.From)
+	}
+	slices.Sort(seeds)
+	s.seedsMu.Lock()
+	defer s.seedsMu.Unlock()
+	if s.seeds == nil {
+		s.seeds = slices.Sorted(slices.Values(s.From))
+	}
+	if !slices.Equal(seeds, s.seeds) && s.client.UpdateSeedBrokers(seeds...) == nil {
+		s.seeds = seeds
+	}
 }
 
 // maxVersions returns the highest version of each API that the source supports.
@@ -153,27 +192,21 @@ func maxVersions(ctx context.Context, client kmsg.Requestor) (map[kmsg.Key]int16
 // checkCluster returns an error if a different cluster responds at the source's address.
 func (s *source) checkCluster(id string) error {
 	if want := s.opened.Peer; want != "" && id != want {
-		return stoppedError{fmt.Errorf("the cluster at %s has the id %s, and the link is for %s", strings.Join(s.From, ","), id, want)}
+		return copying.Stopped(fmt.Errorf("the cluster at %s has the id %s, and the link is for %s", strings.Join(s.From, ","), id, want))
 	}
 	return nil
-}
-
-// stoppedError is an error that persists until an operator acts. A mirror with such an error is reported as stopped.
-type stoppedError struct{ error }
-
-func isStopped(err error) bool {
-	_, stopped := errors.AsType[stoppedError](err)
-	return stopped
 }
 
 // denied returns an error that names the ACL that the link's user lacks. resource is in the syntax of `kafka-acls`.
 func (s *settings) denied(operation, resource string) error {
 	if s.usesIAM {
-		return stoppedError{fmt.Errorf("a permission is missing at %s: the IAM policy of the link's identity must allow the equivalent of the ACL --operation %s %s",
-			strings.Join(s.From, ","), operation, resource)}
+		return copying.Stopped(fmt.Errorf("a permission is missing at %s: the IAM policy of the link's identity must allow the equivalent of the ACL --operation %s %s",
+			strings.Join(s.From, ","), operation, resource))
+
 	}
-	return stoppedError{fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
-		strings.Join(s.From, ","), s.user, operation, resource)}
+	return copying.Stopped(fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
+		strings.Join(s.From, ","), s.user, operation, resource))
+
 }
 
 // sourceError converts an error code in the source's response. It returns nil for 0, and names the missing ACL for an

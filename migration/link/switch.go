@@ -74,8 +74,10 @@ func (s *Service) switchover(ctx context.Context, r *request) (any, error) {
 	case err != nil:
 		return nil, err
 	case run.Forwarding:
+		defer run.observeSource(ctx)
 		return run.switchLive(ctx, l, r, hold)
 	case !l.Paired:
+		defer run.observeSource(ctx)
 		return run.switchFromIdle(ctx, l, r, hold)
 	}
 	if err := run.checkUsers(ctx); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -154,7 +155,7 @@ func (s *source) listOffsets(ctx context.Context, timestamp int64) ([]offset, er
 	var partitions []topicPartition
 	for _, t := range mirrorsOf(s.Quorum.Image(), s.opened.Name) {
 		for _, part := range t.Partitions {
-			partitions = append(partitions, topicPartition{t.Name, int32(part.ID)})
+			partitions = append(partitions, topicPartition{Topic: t.Name, Partition: int32(part.ID)})
 		}
 	}
 	return s.listOffsetsOf(ctx, partitions, timestamp)
@@ -173,7 +174,7 @@ func (s *source) listOffsetsOf(ctx context.Context, partitions []topicPartition,
 		}
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: at.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp, UnknownTags: undelayed(),
+			Partition: at.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp, UnknownTags: copying.Undelayed(),
 		})
 	}
 	resp, err := req.RequestWith(ctx, s)
@@ -184,7 +185,7 @@ func (s *source) listOffsetsOf(ctx context.Context, partitions []topicPartition,
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
-				listed[topicPartition{s.Rename + t.Topic, p.Partition}] = p.Offset
+				listed[topicPartition{Topic: s.Rename + t.Topic, Partition: p.Partition}] = p.Offset
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // knownClients is the union of the ledgers.
@@ -43,7 +44,7 @@ func (s *source) gatherClients(ctx context.Context) (known knownClients, errs er
 }
 
 // directTransactions returns the open transactions of a mirror that no node has forwarded. Their producers would end them at the source.
-func (k knownClients) directTransactions(p *partitionReport) (direct []openTransaction) {
+func (k knownClients) directTransactions(p *partitionReport) (direct []copying.OpenTransaction) {
 	for i, open := range p.Open {
 		producer := kafkaproto.ProducerID(open.Producer)
 		if !k.forwarded[batchKey(p.topicPartition(), producer)] && (i >= len(p.OpenEpochs) || !k.transactions[transactionKey(producer, p.OpenEpochs[i])]) {

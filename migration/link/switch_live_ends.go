@@ -152,7 +152,7 @@ func (s *source) checkUncopiedCommits(ctx context.Context, ranges map[int32]unco
 		}
 	})
 	if errs == nil && len(ranges) > 0 {
-		return errGrown(topicPartition{kafkaproto.OffsetsTopic, slices.Min(slices.Collect(maps.Keys(ranges)))})
+		return errGrown(topicPartition{Topic: kafkaproto.OffsetsTopic, Partition: slices.Min(slices.Collect(maps.Keys(ranges)))})
 	}
 	return errs
 }

@@ -96,7 +96,7 @@ func (s *source) compareOffsets(ctx context.Context) (*offsetComparison, error) 
 	}
 	var led []topicPartition
 	mirrors := map[int32]partition.Mirror{}
-	s.forEachLedPartition([]*controller.Topic{t}, func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
+	s.node().ForEachLed([]*controller.Topic{t}, func(_ *controller.Topic, at topicPartition, m partition.Mirror) {
 		led = append(led, at)
 		mirrors[at.Partition] = m
 	})

@@ -36,7 +36,7 @@ func (r *runningLink) runPeriodically(ctx context.Context, task string, interval
 			cancel()
 		}
 		meter.Finish(!timedOut) // other errors concern single topics or groups, and are reported as problems
-		switch began := r.problems.set(task, lines(err)); {
+		switch began := r.problems.setError(task, err); {
 		case err == nil || ctx.Err() != nil:
 		case r.Retrying != nil:
 			r.Retrying("link_sync_"+task, errors.New(summary(lines(err))), "link", r.opened.Name)
@@ -72,8 +72,26 @@ func (s *source) syncMetadata(ctx context.Context, l *controller.Link) error {
 
 // problems holds the last errors of each sync task.
 type problems struct {
-	mu sync.Mutex
-	of map[string][]string
+	mu   sync.Mutex
+	of   map[string][]string
+	errs map[string]error // of the periodic tasks
+}
+
+// setError is set for an error whose type matters.
+func (p *problems) setError(work string, err error) bool {
+	p.mu.Lock()
+	if p.errs == nil {
+		p.errs = map[string]error{}
+	}
+	p.errs[work] = err
+	p.mu.Unlock()
+	return p.set(work, lines(err))
+}
+
+func (p *problems) err() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return errors.Join(slices.Collect(maps.Values(p.errs))...)
 }
 
 // set replaces a task's errors, and reports whether the task has just started to fail.

@@ -82,25 +82,29 @@ func missingRestrictions(acls []security.ACL, rules *security.Rules, allowsByDef
 
 // topicsOf returns a function that reports whether one of the ACLs applies to a topic.
 func topicsOf(acls []security.ACL) func(topic string) bool {
-	names, prefixes := map[string]bool{}, map[string]bool{}
+	of := aclsByTopic(acls)
+	return func(topic string) bool { return len(of(topic)) > 0 }
+}
+
+// aclsByTopic returns a function that returns the ACLs that apply to a topic.
+func aclsByTopic(acls []security.ACL) func(topic string) []security.ACL {
+	names, prefixes := map[string][]security.ACL{}, map[string][]security.ACL{}
 	for _, a := range acls {
 		switch {
 		case a.Resource != kmsg.ACLResourceTypeTopic:
 		case a.MatchesAllNames():
-			prefixes[""] = true
+			prefixes[""] = append(prefixes[""], a)
 		case a.Pattern == kmsg.ACLResourcePatternTypePrefixed:
-			prefixes[a.Name] = true
+			prefixes[a.Name] = append(prefixes[a.Name], a)
 		default:
-			names[a.Name] = true
+			names[a.Name] = append(names[a.Name], a)
 		}
 	}
-	return func(topic string) bool {
+	return func(topic string) (found []security.ACL) {
 		for end := range len(topic) + 1 {
-			if prefixes[topic[:end]] {
-				return true
-			}
+			found = append(found, prefixes[topic[:end]]...)
 		}
-		return names[topic]
+		return append(found, names[topic]...)
 	}
 }
 

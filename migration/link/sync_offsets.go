@@ -25,6 +25,7 @@ type offsetSync struct {
 	since     time.Time
 	readAt    uint64     // see commitOrder
 	copied    *copyTimes // may be nil
+	conflicts []string   // the groups that the current pass has found to commit here
 	final     bool       // set in a switchover, where an offset that cannot be copied is an error
 }
 
@@ -53,6 +54,7 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 		o.committed, o.since = map[groupPartition]offset{}, o.now()
 	}
 	began := o.now()
+	o.conflicts = nil
 	o.readAt = o.Quorum.Image().LastIndex()
 	consumers, shares, readErr := o.groupReader().readGroups(ctx)
 	listed := slices.Collect(maps.Keys(consumers))
@@ -64,7 +66,11 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 	if o.copied != nil {
 		o.copied.record(began, listed, incomplete, readErr == nil)
 	}
-	return errors.Join(readErr, err, o.copyOffsets(ctx, opShares, shares, map[string]bool{}))
+	err = errors.Join(readErr, err, o.copyOffsets(ctx, opShares, shares, map[string]bool{}))
+	if len(o.conflicts) > 0 {
+		err = errors.Join(&conflictError{o.conflicts, "in this cluster: exclude each group with --exclude-groups, or delete it here to get the source's offsets"}, err)
+	}
+	return err
 }
 
 // copyOffsets commits the offsets that have changed. It marks a group in incomplete if it could not commit all of them.
@@ -166,6 +172,10 @@ func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op s
 	}
 	var errs []error
 	for group, list := range offsets {
+		if rejected[group] == groups.ErrCommittedLocally.Error() {
+			o.conflicts = append(o.conflicts, group)
+			continue
+		}
 		if why, ok := rejected[group]; ok {
 			errs = append(errs, wrapError("group "+group, errors.New(why)))
 			continue
@@ -182,7 +192,7 @@ func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op s
 func (s *Service) commitOffsets(ctx context.Context, r *request) (any, error) {
 	return s.commitGroups(r, func(group string, rows []groups.CommitOffset) error {
 		return s.writeOffsets(ctx, group, rows, func(chunk []groups.CommitOffset) any {
-			return groups.OffsetCommit{Group: group, Generation: -1, Retention: -1, Offsets: chunk}
+			return groups.OffsetCommit{Group: group, Generation: -1, Retention: -1, Offsets: chunk, IsCopy: true}
 		})
 	}), nil
 }

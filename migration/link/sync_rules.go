@@ -61,13 +61,7 @@ func (s *source) readACLs(ctx context.Context, planned []controller.MirrorTopic)
 	if !s.copies("acls") {
 		return nil, nil
 	}
-	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	resp, err := req.RequestWith(ctx, s)
-	if err != nil || resp.ErrorCode == kafkaproto.ErrSecurityDisabled.Num {
-		return nil, err
-	}
+	all, _, err := s.describeACLs(ctx)
 	var mirrors []string
 	for _, t := range mirrorsOf(s.Quorum.Image(), s.opened.Name) {
 		mirrors = append(mirrors, t.Name)
@@ -76,15 +70,30 @@ func (s *source) readACLs(ctx context.Context, planned []controller.MirrorTopic)
 		mirrors = append(mirrors, t.Name)
 	}
 	mirrors = sortedSet(mirrors)
+	for _, a := range all {
+		acls = append(acls, s.localACLs(a, mirrors)...)
+	}
+	return acls, err
+}
+
+// describeACLs returns all ACLs of the source, and whether it has an authorizer.
+func (s *source) describeACLs(ctx context.Context) (acls []security.ACL, enforced bool, _ error) {
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
+	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil || resp.ErrorCode == kafkaproto.ErrSecurityDisabled.Num {
+		return nil, false, err
+	}
 	for _, r := range resp.Resources {
 		for _, a := range r.ACLs {
-			acls = append(acls, s.localACLs(security.ACL{
+			acls = append(acls, security.ACL{
 				Resource: r.ResourceType, Name: r.ResourceName, Pattern: r.ResourcePatternType,
 				Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType,
-			}, mirrors)...)
+			})
 		}
 	}
-	return acls, s.sourceError(resp.ErrorCode, "Describe", "--cluster")
+	return acls, true, s.sourceError(resp.ErrorCode, "Describe", "--cluster")
 }
 
 // localACLs translates an ACL of the source into ACLs for this cluster. A readable link with a filter or a prefix must

@@ -22,7 +22,7 @@ func (s *Service) commitShareOffsets(ctx context.Context, r *request) (any, erro
 		s.CreateShareStateTopic()
 	}
 	return s.commitGroups(r, func(group string, rows []groups.CommitOffset) error {
-		in := share.AlterOffsets{Group: group}
+		in := share.AlterOffsets{Group: group, IsCopy: true}
 		for i, row := range rows {
 			if i == 0 || rows[i-1].Topic != row.Topic {
 				in.Topics = append(in.Topics, share.TopicOffsets{Name: row.Topic})
@@ -35,7 +35,7 @@ func (s *Service) commitShareOffsets(ctx context.Context, r *request) (any, erro
 		})
 		for _, t := range altered {
 			for _, p := range t.Partitions {
-				err = errors.Join(err, wrapError(topicPartition{t.Name, p.Partition}.String(), p.Err))
+				err = errors.Join(err, wrapError(topicPartition{Topic: t.Name, Partition: p.Partition}.String(), p.Err))
 			}
 		}
 		return err

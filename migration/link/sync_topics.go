@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 // plan is the set of changes that make the mirror topics match the source's topics.
@@ -175,7 +176,7 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 }
 
 func errRecreated(mirror string) error {
-	return stoppedError{fmt.Errorf("the topic was deleted and re-created at the source: run `streambus link recopy %s --force` to copy the new one, which loses the old topic's records", mirror)}
+	return copying.Stopped(fmt.Errorf("the topic was deleted and re-created at the source: run `streambus link recopy %s --force` to copy the new one, which loses the old topic's records", mirror))
 }
 
 // add plans the creation of a mirror, or the partitions, leader epochs and configs that it lacks.

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/internal/gapcheck"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/partition/replication"
@@ -59,21 +60,21 @@ func (r remote) runVerification(ctx context.Context) {
 	began := c.now()
 	err := r.verify(ctx)
 	if errors.Is(err, gapcheck.ErrExpired) || errors.Is(err, gapcheck.ErrIncomplete) {
-		err = stoppedError{fmt.Errorf("%w: %s", err, copyAgain(m.Topic))}
+		err = copying.Stopped(fmt.Errorf("%w: %s", err, copyAgain(m.Topic)))
 	}
 	if err != nil {
 		c.retryLater(m, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isStopped(err) {
+	if copying.IsStopped(err) {
 		m.retryAt = c.now().Add(max(minVerifyBackoff, verifyBackoffFactor*c.now().Sub(began)))
 	} else if err == nil {
 		m.failures = 0
 		m.unverified = false
 	}
 	m.verifying = false
-	signal(c.wake)
+	copying.Signal(c.wake)
 }
 
 // verify checks a mirror whose overlap did not match, or that has reached a compaction gap without a lease:
@@ -274,5 +275,5 @@ func (r remote) stopAt(ctx context.Context, at kafkaproto.Offset, reason error) 
 	if savedRecords > 0 {
 		saved = fmt.Sprintf(" (%d records are saved in %s)", savedRecords, topic+lostSuffix)
 	}
-	return stoppedError{fmt.Errorf("the source has another history from offset %d on%s, and %w: %s", at, saved, reason, copyAgain(topic))}
+	return copying.Stopped(fmt.Errorf("the source has another history from offset %d on%s, and %w: %s", at, saved, reason, copyAgain(topic)))
 }

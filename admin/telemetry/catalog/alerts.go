@@ -86,7 +86,7 @@ var metricAlerts = []Alert{
 		"At the current rate, the disk will be full within a day. Move partitions to other brokers, or lower retention, which deletes older records"},
 	{"StoreFails", health.Warning, "increase(streambus_tier_troubles_total[10m]) > 0", 15 * time.Minute,
 		"Tiered storage operations are failing, so records stay on local disk. The node's log has the object store's error"},
-	{"LinkBehind", health.Warning, fmt.Sprintf("streambus_link_lag_seconds > %v or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", health.MaxLinkLag.Seconds()), 5 * time.Minute,
+	{"LinkBehind", health.Warning, fmt.Sprintf("(streambus_link_lag_seconds > %v unless streambus_link_first_copy == 1) or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", health.MaxLinkLag.Seconds()), 5 * time.Minute,
 		"A cluster link is lagging or stalled. Run `streambus link describe` for details"},
 	{"TieredDataUnavailable", health.Critical, "streambus_tier_unavailable_partitions > 0", time.Minute,
 		"The object store lacks records that were uploaded. Check its mount and `remote.log.storage.url`"},

@@ -378,6 +378,8 @@ var Sections = []Section{
 			Meaning: "Lag behind the source of a [link](link.md), in records, for mirror partitions led by this node. While the link [copies back](link-back.md#watch-the-copy), these metrics describe that direction"},
 		{Name: "streambus_link_lag_seconds", Kind: gauge, Labels: []string{"link"},
 			Meaning: "Time lag behind the source for mirror partitions led by this node. Up to 0.5 when idle"},
+		{Name: "streambus_link_first_copy", Kind: gauge, Labels: []string{"link"},
+			Meaning: "1 if `streambus_link_lag_seconds` exceeds a minute only because of a first copy whose backlog shrinks"},
 		{Name: "streambus_link_stalled_partitions", Kind: gauge, Labels: []string{"link"},
 			Meaning: "Stalled mirror partitions led by this node. `streambus link describe` shows the cause"},
 		{Name: "streambus_link_stopped_partitions", Kind: gauge, Labels: []string{"link"},

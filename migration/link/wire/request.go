@@ -3,6 +3,15 @@
 // package does no I/O. Package cli exports the same types under the same names. Read request.go first.
 package wire
 
+import "errors"
+
+// ErrModeRequired rejects a new link without a mode. After its first line, it has one for each mode.
+var ErrModeRequired = errors.New(`a new link needs --mode or --back
+--mode readable: clients of this cluster read the mirrors, and cannot change the source
+--mode standby: they are redirected to the source until a switch, so their writes and deletions change it
+--mode forwarding: they stay here, and their writes and deletions are forwarded to the source until a switch
+--back ADDRESS: they are redirected to the active cluster of a pair, which can switch in both directions`)
+
 // LinkRequest is a request from `streambus link` to a broker. It contains passwords and keys, and must not be printed.
 type LinkRequest struct {
 	Op     string `json:"op"` // the name of the command
@@ -13,8 +22,8 @@ type LinkRequest struct {
 	// and back skips the deleted records of all topics.
 	Force bool `json:"force,omitempty"`
 
-	// Mode is standby, forwarding, readable or paired. If it is empty, an existing link keeps its mode, and a new one is a standby
-	// unless it has a filter or a prefix.
+	// Mode is standby, forwarding, readable or paired. If it is empty, an existing link keeps its mode. A new one needs it,
+	// unless Back or Settings.Readable selects the mode.
 	Mode string `json:"mode,omitempty"`
 	// Changed lists the Settings that alter applies, by the names of their flags, such as exclude-topics.
 	Changed          []string `json:"changed,omitempty"`
@@ -56,10 +65,11 @@ type LinkSettings struct {
 	ExcludeTopics string   `json:"exclude_topics,omitempty"`
 	Groups        string   `json:"groups,omitempty"`
 	ExcludeGroups string   `json:"exclude_groups,omitempty"`
-	Rename        string   `json:"rename,omitempty"`    // prefix for the names of mirror topics
-	Skip          []string `json:"skip,omitempty"`      // elements of LinkParts
-	Bandwidth     int64    `json:"bandwidth,omitempty"` // bytes per second and broker; 0 means no limit
-	Replicas      int16    `json:"replicas,omitempty"`  // 0 means the source's, limited to the number of brokers
+	Rename        string   `json:"rename,omitempty"`       // prefix for the names of mirror topics
+	Skip          []string `json:"skip,omitempty"`         // elements of LinkParts
+	Bandwidth     int64    `json:"bandwidth,omitempty"`    // bytes per second and broker; 0 means no limit
+	Replicas      int16    `json:"replicas,omitempty"`     // 0 means the source's, limited to the number of brokers
+	ApplyAccess   bool     `json:"apply_access,omitempty"` // while copying back, repeat changes of ACLs and quotas, and removals of users
 	Readable      bool     `json:"readable,omitempty"`
 	Forwarding    bool     `json:"forwarding,omitempty"` // set by the broker, from LinkRequest.Mode
 }

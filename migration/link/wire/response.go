@@ -38,6 +38,7 @@ type LinkStatus struct {
 	Epoch    int32        `json:"epoch"`
 	Peer     string       `json:"peer"` // ID of the other cluster
 	Settings LinkSettings `json:"settings"`
+	Return   ReturnPhase  `json:"return,omitempty"`
 	LinkLag
 	// Details lists all partitions if the request specified that, and otherwise the first few that are not being
 	// copied.
@@ -49,6 +50,17 @@ type LinkStatus struct {
 	// Switch is set while a standby is following.
 	Switch *LinkSwitchStatus `json:"switch,omitempty"`
 }
+
+// ReturnPhase is how far `link back` has come.
+type ReturnPhase string
+
+// The phases of a return.
+const (
+	ReturnIdle      ReturnPhase = ""
+	ReturnCopying   ReturnPhase = "copying"   // the cluster accepts writes, and copies them to the source
+	ReturnRejecting ReturnPhase = "rejecting" // it rejects writes, and copies the remainder
+	ReturnComplete  ReturnPhase = "complete"
+)
 
 // LinkSwitchStatus describes whether a standby is ready for a switch.
 type LinkSwitchStatus struct {
@@ -68,6 +80,12 @@ type LinkLag struct {
 	HidesInternalTopics bool `json:"hides_internal_topics,omitempty"`
 	// Expiring counts the partitions in which records that are not copied back yet have used up half of their retention.
 	Expiring int `json:"expiring,omitempty"`
+	// FirstCopy is set if only partitions that have not caught up yet are more than a minute behind, and their backlog shrinks.
+	FirstCopy bool `json:"first_copy,omitempty"`
+	// AccessCommands are the commands for the source that end the wait of topics which it would expose.
+	AccessCommands []string `json:"access_commands,omitempty"`
+	// ConflictingGroups have committed in the cluster to which the link copies their offsets, so it leaves them alone.
+	ConflictingGroups []string `json:"conflicting_groups,omitempty"`
 }
 
 // Add adds a partition to the totals.

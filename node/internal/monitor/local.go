@@ -271,7 +271,8 @@ func (l *Local) collect() {
 			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
 			status.Links = append(status.Links, health.Link{
 				Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems, LateWrites: lag.LateWrites, GoingBack: s.Image().GoingBack(),
-				HidesInternalTopics: lag.HidesInternalTopics, Expiring: lag.Expiring,
+				HidesInternalTopics: lag.HidesInternalTopics, Expiring: lag.Expiring, FirstCopy: lag.FirstCopy,
+				AccessCommands: lag.AccessCommands, ConflictingGroups: lag.ConflictingGroups,
 			})
 		})
 		s.addGroups(l.ctx, &status)

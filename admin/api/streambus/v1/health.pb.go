@@ -1246,7 +1246,7 @@ type Link struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// following, promoting, leading or holding.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	// readable, standby or paired.
+	// readable, standby, forwarding or paired.
 	Mode string `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
 	// The bootstrap addresses of the other cluster.
 	Source            []string `protobuf:"bytes,4,rep,name=source,proto3" json:"source,omitempty"`
@@ -1258,7 +1258,11 @@ type Link struct {
 	// For a standby that is following: what to do before a switch.
 	BeforeSwitch []string `protobuf:"bytes,10,rep,name=before_switch,json=beforeSwitch,proto3" json:"before_switch,omitempty"`
 	// For a standby that is following: what a switch does not copy or cannot check.
-	SwitchNotes   []string `protobuf:"bytes,11,rep,name=switch_notes,json=switchNotes,proto3" json:"switch_notes,omitempty"`
+	SwitchNotes []string `protobuf:"bytes,11,rep,name=switch_notes,json=switchNotes,proto3" json:"switch_notes,omitempty"`
+	// The phase of a return to the source: copying, rejecting or complete. Empty without one.
+	ReturnPhase string `protobuf:"bytes,12,opt,name=return_phase,json=returnPhase,proto3" json:"return_phase,omitempty"`
+	// Set if lag_seconds exceeds a minute only because of a first copy whose backlog shrinks.
+	FirstCopy     bool `protobuf:"varint,13,opt,name=first_copy,json=firstCopy,proto3" json:"first_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1368,6 +1372,20 @@ func (x *Link) GetSwitchNotes() []string {
 		return x.SwitchNotes
 	}
 	return nil
+}
+
+func (x *Link) GetReturnPhase() string {
+	if x != nil {
+		return x.ReturnPhase
+	}
+	return ""
+}
+
+func (x *Link) GetFirstCopy() bool {
+	if x != nil {
+		return x.FirstCopy
+	}
+	return false
 }
 
 var File_streambus_v1_health_proto protoreflect.FileDescriptor
@@ -1491,7 +1509,7 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\bfindings\x18\x05 \x03(\v2\x1b.streambus.v1.HealthFindingR\bfindings\"\x12\n" +
 	"\x10ListLinksRequest\"=\n" +
 	"\x11ListLinksResponse\x12(\n" +
-	"\x05links\x18\x01 \x03(\v2\x12.streambus.v1.LinkR\x05links\"\xd1\x02\n" +
+	"\x05links\x18\x01 \x03(\v2\x12.streambus.v1.LinkR\x05links\"\x93\x03\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -1508,7 +1526,10 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\bproblems\x18\t \x03(\tR\bproblems\x12#\n" +
 	"\rbefore_switch\x18\n" +
 	" \x03(\tR\fbeforeSwitch\x12!\n" +
-	"\fswitch_notes\x18\v \x03(\tR\vswitchNotes2\x91\x02\n" +
+	"\fswitch_notes\x18\v \x03(\tR\vswitchNotes\x12!\n" +
+	"\freturn_phase\x18\f \x01(\tR\vreturnPhase\x12\x1d\n" +
+	"\n" +
+	"first_copy\x18\r \x01(\bR\tfirstCopy2\x91\x02\n" +
 	"\rHealthService\x12Q\n" +
 	"\tGetHealth\x12\x1e.streambus.v1.GetHealthRequest\x1a\x1f.streambus.v1.GetHealthResponse\"\x03\x90\x02\x01\x12Z\n" +
 	"\fCheckRestart\x12!.streambus.v1.CheckRestartRequest\x1a\".streambus.v1.CheckRestartResponse\"\x03\x90\x02\x01\x12Q\n" +

@@ -18,7 +18,7 @@ func TestOneWaySwitchLeavesOneRegistry(t *testing.T) {
 	standby := start(t, embedded.Options{})
 	source.run("POST /subjects/kept/versions {$int} => 200")
 	target := cli.Target{Bootstrap: standby.Addrs()}
-	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
+	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Mode: "standby", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
 	check(t, err)
 	awaitSwitch := func(force bool, want string) {
 		t.Helper()
@@ -56,7 +56,7 @@ func TestSwitchFindsRegistryWithoutTopic(t *testing.T) {
 	source := start(t, embedded.Options{})
 	standby := start(t, embedded.Options{})
 	target := cli.Target{Bootstrap: standby.Addrs()}
-	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
+	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Mode: "standby", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
 	check(t, err)
 	trySwitch := func() error {
 		_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "switch", Name: "move", MaxLag: 1000, HoldMillis: 10_000})

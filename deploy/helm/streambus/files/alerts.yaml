@@ -71,7 +71,7 @@ groups:
         annotations:
           summary: "Tiered storage operations are failing, so records stay on local disk. The node's log has the object store's error"
       - alert: StreambusLinkBehind
-        expr: "streambus_link_lag_seconds > 60 or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0"
+        expr: "(streambus_link_lag_seconds > 60 unless streambus_link_first_copy == 1) or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0"
         for: 5m
         labels:
           severity: warning

@@ -77,8 +77,9 @@ func (op *startLink) apply(r *run) {
 }
 
 func (r *run) createLink(standby *site, paired bool) {
-	req := cli.LinkRequest{Op: "create", Source: &cli.LinkAccess{Bootstrap: r.addrs}, Settings: cli.LinkSettings{From: r.addrs}}
+	req := cli.LinkRequest{Op: "create", Mode: "standby", Source: &cli.LinkAccess{Bootstrap: r.addrs}, Settings: cli.LinkSettings{From: r.addrs}}
 	if paired {
+		req.Mode = ""
 		req.Back = &cli.LinkAccess{Bootstrap: standby.addrs}
 	}
 	r.awaitLink("link is created", standby, "following", func(wire.LinkStatus) cli.LinkRequest { return req })

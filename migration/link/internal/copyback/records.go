@@ -1,4 +1,4 @@
-package link
+package copyback
 
 // How a sender selects the records of a batch.
 
@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -34,7 +35,7 @@ func (s *sender) partitionBytes(p *outgoing) int {
 
 // buildBatches is step 2. It reports whether a partition has a batch, or a mark to store.
 func (s *sender) buildBatches(ctx context.Context, due []*outgoing) (progressed bool) {
-	now := s.now()
+	now := s.copier.now()
 	var list []*outgoing
 	for _, p := range due {
 		if s.uncopiedOffsets(p) > 0 {
@@ -48,7 +49,7 @@ func (s *sender) buildBatches(ctx context.Context, due []*outgoing) (progressed 
 		req.IsolationLevel = 1
 		req.MaxBytes = int32(s.maxRoundBytes())
 		req.MinBytes = 1
-		req.MaxWaitMillis = int32(backInterval.Milliseconds()) // for records in an object store
+		req.MaxWaitMillis = int32(PollInterval.Milliseconds()) // for records in an object store
 		throttle, err := fetchAll(ctx, &s.local, req, list, func(p *outgoing, row *kmsg.FetchRequestTopicPartition) kafkaproto.TopicID {
 			row.FetchOffset = p.mark.Next
 			row.CurrentLeaderEpoch = int32(p.Epoch)
@@ -59,7 +60,7 @@ func (s *sender) buildBatches(ctx context.Context, due []*outgoing) (progressed 
 			s.check(p, s.buildBatch(ctx, p, got))
 		})
 		s.checkAll(list, err)
-		env.Sleep(ctx, s.Env.Clock, time.Duration(throttle)*time.Millisecond)
+		env.Sleep(ctx, s.copier.Node.Clock, time.Duration(throttle)*time.Millisecond)
 	}
 	return slices.ContainsFunc(due, func(p *outgoing) bool { return p.unstored })
 }
@@ -92,21 +93,21 @@ func (c *selection) add(r kafkaproto.Record) error {
 
 // newSelection returns the limits of a partition's next batch.
 func (s *sender) newSelection(ctx context.Context, p *outgoing, got *kmsg.FetchResponseTopicPartition) (c *selection, err error) {
-	image, m := s.Quorum.Image(), p.mark
+	image, m := s.copier.Node.Quorum.Image(), p.mark
 	s.builder.Reset()
 	s.builder.Codec = kafkaproto.CodecNone
 	c = &selection{builder: s.builder, next: m.Next, end: math.MaxInt64}
 	// The source's limit is no lower than this cluster's. A codec may expand the records a little.
-	c.space = min(maxCopyBytes, limit(s.localConfig(image, p.Topic, "max.message.bytes"))/8*7-kafkaproto.BatchHeaderLen)
+	c.space = min(maxCopyBytes, copying.Limit(s.copier.Node.TopicConfig(image, p.Topic, "max.message.bytes"))/8*7-kafkaproto.BatchHeaderLen)
 	for _, pending := range m.Pending { // so that retries do not add to them
 		if pending.Next > m.Next {
 			c.end = min(c.end, pending.Next)
 		}
 	}
-	if !strings.Contains(s.localConfig(image, p.Topic, "cleanup.policy"), "compact") {
+	if !strings.Contains(s.copier.Node.TopicConfig(image, p.Topic, "cleanup.policy"), "compact") {
 		return c, nil
 	}
-	if readers := s.readers.Load(); readers != nil { // compaction prevents counting, so the mark passes through each group's offset
+	if readers := s.copier.readers.Load(); readers != nil { // compaction prevents counting, so the mark passes through each group's offset
 		offsets := (*readers)[p.topicPartition]
 		if i, _ := slices.BinarySearch(offsets, m.Next+1); i < len(offsets) {
 			c.end = min(c.end, offsets[i])
@@ -120,7 +121,7 @@ func (s *sender) newSelection(ctx context.Context, p *outgoing, got *kmsg.FetchR
 
 // lacks reports whether the source needs a committed batch that follows the mark.
 func (p *outgoing) lacks(batch kafkaproto.Batch) bool {
-	return boundary{p.shared.End, p.mark.Carried}.precedes(batch)
+	return copying.Boundary{End: p.shared.End, Open: p.mark.Carried}.Precedes(batch)
 }
 
 // buildBatch sets p.batch and makes it pending, or advances the mark if the response has no records to copy.
@@ -128,12 +129,16 @@ func (s *sender) buildBatch(ctx context.Context, p *outgoing, got *kmsg.FetchRes
 	if got.ErrorCode != 0 {
 		return kafkaproto.ErrorForCode(got.ErrorCode)
 	}
+	err := s.copier.admit(ctx, p)
+	if err != nil {
+		return err
+	}
 	c, err := s.newSelection(ctx, p, got)
 	if err != nil {
 		return err
 	}
 	from, used, full := c.next, 0, false
-	for batch, committed := range batchesOf(got) {
+	for batch, committed := range copying.BatchesOf(got) {
 		used += len(batch)
 		if committed && p.lacks(batch) {
 			c.builder.Codec = cmp.Or(c.builder.Codec, batch.ProducedCodec())
@@ -155,7 +160,7 @@ func (s *sender) buildBatch(ctx context.Context, p *outgoing, got *kmsg.FetchRes
 		return s.finishBatch(p, c)
 	case c.next > from:
 		p.succeed(0)
-		return p.change(s.readers.Load(), func(m *copyMark) { m.advance(c.next) })
+		return p.change(s.copier.readers.Load(), func(m *Mark) { m.advance(c.next) })
 	}
 	return nil
 }
@@ -176,17 +181,18 @@ func (p *outgoing) adjustReadBytes(used int, offsets int64, full bool) {
 }
 
 func (s *sender) finishBatch(p *outgoing, c *selection) (err error) {
-	c.builder.ProducerID = kafkaproto.ProducerID(p.producer)
+	c.builder.ProducerID = kafkaproto.ProducerID(p.target.Producer)
 	c.builder.ProducerEpoch = 0
 	c.builder.BaseSequence = p.mark.sequence()
+	plainBytes := c.builder.Len()
 	p.batch, err = c.builder.AppendBatch(nil)
 	if err != nil {
 		return err
 	}
 	pending := pendingBatch{c.next, int32(c.builder.Count()), uint64(c.digest), p.Epoch}
 	batch := kafkaproto.Batch(p.batch)
-	p.sent = &sentBatch{pending, len(batch), batch.CRC(), batch.MaxTimestamp(), -1}
-	return p.change(s.readers.Load(), func(m *copyMark) { m.expect(pending) })
+	p.sent = &sentBatch{pendingBatch: pending, bytes: len(batch), plainBytes: plainBytes, crc: batch.CRC(), timestamp: batch.MaxTimestamp()}
+	return p.change(s.copier.readers.Load(), func(m *Mark) { m.expect(pending) })
 }
 
 // visitRecords is kafkaproto.Records for a batch of this cluster.
@@ -197,7 +203,7 @@ func visitRecords(batch kafkaproto.Batch, visit func(kafkaproto.Record) error) e
 	}
 	err = kafkaproto.Records(batch, visit)
 	if err != nil && !errors.Is(err, errBatchFull) {
-		return stoppedError{fmt.Errorf("the batch at offset %d is unreadable: %w", batch.BaseOffset(), err)}
+		return copying.Stopped(fmt.Errorf("the batch at offset %d is unreadable: %w", batch.BaseOffset(), err))
 	}
 	return err
 }
@@ -206,7 +212,7 @@ func visitRecords(batch kafkaproto.Batch, visit func(kafkaproto.Record) error) e
 // same key from before the switch, and the copy would replace it with the older value.
 func (s *sender) findSuperseded(ctx context.Context, p *outgoing, got *kmsg.FetchResponseTopicPartition) (func(kafkaproto.Record) bool, error) {
 	latest := map[string]kafkaproto.Offset{}
-	for batch, committed := range batchesOf(got) {
+	for batch, committed := range copying.BatchesOf(got) {
 		if !committed || !p.lacks(batch) || int64(batch.BaseOffset()) >= p.shared.End {
 			continue
 		}
@@ -221,7 +227,7 @@ func (s *sender) findSuperseded(ctx context.Context, p *outgoing, got *kmsg.Fetc
 	if len(latest) == 0 {
 		return nil, nil
 	}
-	err := s.local.scan(ctx, p.P.ID(), p.mark.Next, p.shared.End, func(batch kafkaproto.Batch, committed bool) error {
+	err := s.copier.scan(ctx, &s.local, p.P.ID(), p.mark.Next, p.shared.End, func(batch kafkaproto.Batch, committed bool) error {
 		if !committed || p.lacks(batch) {
 			return nil
 		}
@@ -236,19 +242,21 @@ func (s *sender) findSuperseded(ctx context.Context, p *outgoing, got *kmsg.Fetc
 }
 
 // findCarried returns the transactions that were open at the switch, except those that the source has committed too.
-func (s *sender) findCarried(ctx context.Context, p *outgoing) (carried []openTransaction, _ error) {
+func (s *sender) findCarried(ctx context.Context, p *outgoing) (carried []copying.OpenTransaction, _ error) {
 	if len(p.shared.Open) == 0 {
 		return nil, nil
 	}
-	starts, err := s.listOffsetsOf(ctx, []topicPartition{p.topicPartition}, partition.EarliestTimestamp)
+	starts, err := s.copier.ListOffsets(ctx, []topicPartition{p.topicPartition}, partition.EarliestTimestamp)
 	if err != nil {
 		return nil, err
 	}
-	tail := &sourceTail{topicPartition: p.topicPartition, topic: &kmsg.MetadataResponseTopic{TopicID: p.there}, leader: s.leader}
 	for _, open := range p.shared.Open {
 		committed := false
-		for from := max(open.First, starts[0].Offset); from < p.shared.End && !committed; {
-			got, err := s.fetchTail(ctx, tail, from, true)
+		for from := max(open.First, starts[p.topicPartition]); from < p.shared.End && !committed; {
+			got, err := s.copier.Node.FetchPartition(ctx, s.broker, p.atSource(), from, maxScanBytes, true)
+			if err == nil {
+				err = s.copier.SourceError(got.ErrorCode, "Read", "--topic "+p.Topic)
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -257,7 +265,7 @@ func (s *sender) findCarried(ctx context.Context, p *outgoing) (carried []openTr
 			}) {
 				break
 			}
-			own, next := committedBatches(got, func(batch kafkaproto.Batch) bool {
+			own, next := copying.CommittedBatches(got, func(batch kafkaproto.Batch) bool {
 				return int64(batch.ProducerID()) == open.Producer && int64(batch.BaseOffset()) < p.shared.End
 			})
 			if next <= from {

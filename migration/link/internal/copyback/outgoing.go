@@ -1,38 +1,38 @@
-package link
+package copyback
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/concurrency/backoff"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/partition/replication"
 )
 
-// outgoing is the state of a partition that is copied to the former source, for one leader epoch and one copyTarget. At any time it is
-// owned by one goroutine: that of the backCopier, or of a sender.
+// outgoing is the state of a partition that is copied to the former source, for one leader epoch and one Target. At any time it is
+// owned by one goroutine: that of the Copier, or of a sender.
 type outgoing struct {
 	partition.Mirror
 	topicPartition
-	copyTarget
+	target Target
 	// shared is the partition's boundary at the switch. Below it, both clusters have the same offsets.
-	shared    boundary
-	inherited *copyMark // the mark that release 0.8.0 has stored, or nil
+	shared    copying.Boundary
+	inherited *Mark // the mark that release 0.8.0 has stored, or nil
 	replaced  atomic.Bool
 
 	// mu guards these. Only the owner changes those of the first group, except for mark.Map, so it reads them without the lock.
 	mu       sync.Mutex
 	loaded   bool
-	mark     *copyMark // nil before the first record
-	version  int64     // of the stored mark
-	unstored bool      // the mark has changed since
+	mark     *Mark // nil before the first record
+	version  int64 // of the stored mark
+	unstored bool  // the mark has changed since
 
 	assigned     bool
 	err          error // why the partition is not being copied
@@ -49,51 +49,29 @@ type outgoing struct {
 	transfer // only the owner accesses it
 }
 
-// copyTarget is the part of the metadata on which a mark depends. It is zero until the topic is known at the source.
-type copyTarget struct {
-	marks    kafkaproto.TopicID // of marksTopic
-	there    kafkaproto.TopicID
-	producer int64
-	ready    bool // see topicCopy
-}
-
-func (p *progress) targetOf(image *controller.Image, t *controller.Topic) copyTarget {
-	copied, marks := p.Back.Topics[t.ID.String()], marksTopicOf(image)
-	if copied == nil || marks == nil || p.Switch.Producer == nil {
-		return copyTarget{}
+func newOutgoing(plan Plan, at topicPartition, led partition.Mirror, target Target) *outgoing {
+	topic := led.P.ID().Topic
+	out := &outgoing{Mirror: led, topicPartition: at, target: target}
+	if target.State == Unknown || target.There == topic {
+		out.shared = plan.Boundary(topic, at.Partition)
 	}
-	there, err := kafkaproto.ParseTopicID(copied.ID)
-	if err != nil {
-		return copyTarget{}
-	}
-	return copyTarget{marks.ID, there, *p.Switch.Producer, copied.Ready}
-}
-
-func (p *progress) newOutgoing(t *controller.Topic, at topicPartition, led partition.Mirror, target copyTarget) *outgoing {
-	out := &outgoing{Mirror: led, topicPartition: at, copyTarget: target}
-	if target == (copyTarget{}) || target.there == t.ID {
-		out.shared = p.Switch.sharedBoundary(t.ID, at.Partition)
-	}
-	if target != (copyTarget{}) {
-		out.inherited = p.Back.Topics[t.ID.String()].inherited()[at.Partition]
+	if target.State != Unknown {
+		out.inherited = plan.Inherited(topic, at.Partition)
 	}
 	return out
 }
 
-func (p *outgoing) key() string { return markKey(p.producer, p.there, p.Partition) }
+func (p *outgoing) key() string { return MarkKey(p.target.Producer, p.target.There, p.Partition) }
 
 var errFormerLeader = errors.New("a later leader has copied the partition")
 
 // load replaces the mark by the stored one.
-func (p *outgoing) load(stored storedMark) error {
-	mark, err := stored.decode()
-	if err != nil {
-		return err
-	}
+func (p *outgoing) load(stored Entry) error {
+	mark := stored.mark()
 	topic := p.P.ID().Topic
 	switch {
 	case mark != nil:
-		mark = mark.forTopic(topic)
+		mark = mark.ForTopic(topic)
 	case p.inherited != nil:
 		mark = p.inherited.adopted(topic, p.Epoch)
 	}
@@ -103,7 +81,7 @@ func (p *outgoing) load(stored storedMark) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mark, p.version, p.unstored = mark, stored.Version, false
-	err = p.reconcile()
+	err := p.reconcile()
 	p.loaded = err == nil
 	return err
 }
@@ -111,7 +89,7 @@ func (p *outgoing) load(stored storedMark) error {
 // reconcile rewinds a mark that an earlier leader has advanced, if this one lacks some of its records. The caller holds mu.
 func (p *outgoing) reconcile() error {
 	m := p.mark
-	if m == nil || m.Epoch >= p.Epoch {
+	if m == nil || m.Lost || m.Epoch >= p.Epoch {
 		return nil
 	}
 	end := int64(p.CommonEnd(replication.EpochEnd{Epoch: m.Epoch, End: kafkaproto.Offset(m.Next)}))
@@ -120,7 +98,7 @@ func (p *outgoing) reconcile() error {
 		return err
 	}
 	if end < min(m.Next, p.shared.End) {
-		return stoppedError{errors.New("an unclean election has removed records from before the switch: " + copyWholeTopic)}
+		return copying.Stopped(errors.New("an unclean election has removed records from before the switch: " + CopyWholeTopic))
 	}
 	if end < m.Next {
 		m.rewind(end)
@@ -131,7 +109,7 @@ func (p *outgoing) reconcile() error {
 }
 
 // change modifies the mark. readers is nil until the groups' offsets are known.
-func (p *outgoing) change(readers *map[topicPartition][]int64, modify func(*copyMark)) error {
+func (p *outgoing) change(readers *map[topicPartition][]int64, modify func(*Mark)) error {
 	const maxUnthinned = 256
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,11 +123,11 @@ func (p *outgoing) change(readers *map[topicPartition][]int64, modify func(*copy
 	return p.reconcile()
 }
 
-func (p *outgoing) encode() storedMark {
+func (p *outgoing) encode() Entry {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	text, _ := json.Marshal(p.mark) // no field can fail
-	return storedMark{p.key(), p.version, text}
+	return Entry{p.key(), p.version, text}
 }
 
 func (p *outgoing) stored(version int64) {
@@ -167,22 +145,38 @@ func (p *outgoing) unload() {
 
 // next returns the first offset that may have records to copy, up to an end.
 func (p *outgoing) next(end kafkaproto.Offset) int64 {
-	return firstUncopied(p.mark, p.shared, int64(end))
+	return FirstUncopied(p.mark, p.shared, int64(end))
 }
 
-// firstUncopied returns the first offset of a log that may have records to copy. mark may be nil.
-func firstUncopied(mark *copyMark, shared boundary, end int64) int64 {
+// FirstUncopied returns the first offset of a log that may have records to copy. mark may be nil.
+func FirstUncopied(mark *Mark, shared copying.Boundary, end int64) int64 {
 	switch {
 	case mark != nil:
 		return mark.Next
 	case end <= shared.End: // so no transaction has ended here
 		return end
 	}
-	return shared.first()
+	return shared.First()
 }
 
 // hasWork is as of the last observe. The caller holds mu.
-func (p *outgoing) hasWork() bool { return p.unstored || p.next(p.ends.Stable) < int64(p.ends.Stable) }
+func (p *outgoing) hasWork() bool {
+	return p.unstored || p.checkLost() != nil || p.next(p.ends.Stable) < int64(p.ends.Stable)
+}
+
+// errLost is the error of a partition of which the source has lost records.
+var errLost = copying.Stopped(errors.New("the source has lost records: " + CopyWholeTopic))
+
+// CopyWholeTopic is the remedy if the copy cannot build on the source's log.
+const CopyWholeTopic = "if you delete the topic there, the link copies all that this cluster has of it"
+
+// checkLost returns errLost once Mark.Lost is stored. The caller owns the partition, or holds mu.
+func (p *outgoing) checkLost() error {
+	if p.mark != nil && p.mark.Lost && !p.unstored {
+		return errLost
+	}
+	return nil
+}
 
 func (p *outgoing) needsSender() bool {
 	p.mu.Lock()
@@ -191,7 +185,7 @@ func (p *outgoing) needsSender() bool {
 }
 
 // knowsLag is false until the mark is loaded, if the partition may have one. The caller holds mu.
-func (p *outgoing) knowsLag() bool { return p.loaded || p.copyTarget == copyTarget{} }
+func (p *outgoing) knowsLag() bool { return p.loaded || p.target.State == Unknown }
 
 // observe reads the ends of the log, and updates the lag. It returns false if this node no longer leads. The caller holds mu.
 func (p *outgoing) observe(now time.Time) bool {
@@ -222,32 +216,47 @@ func (p *outgoing) succeed(timestamp kafkaproto.Timestamp) {
 func (p *outgoing) fail(err error, now time.Time) (began bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	began = p.err == nil || isStopped(p.err) != isStopped(err)
+	began = p.err == nil || copying.IsStopped(p.err) != copying.IsStopped(err)
 	if p.err == nil {
 		p.failingSince = now
 	}
 	p.assigned, p.err = false, err
-	p.retryAt = now.Add(backoff.Delay(minBackoff, maxBackoff, p.failures))
+	p.retryAt = now.Add(copying.Backoff(p.failures))
 	p.failures++
 	return began
 }
 
-// stallGrace is how long a transient error lasts before its partition counts as stalled. It covers an election in either cluster, and the
+// StallGrace is how long a transient error lasts before its partition counts as stalled. It covers an election in either cluster, and the
 // preparation of a new topic.
-const stallGrace = 4 * metadataInterval
+const StallGrace = 20 * time.Second
+
+// CaughtUpLag is the lag below which a return may begin to reject writes.
+const CaughtUpLag = 5 * time.Second
+
+// Status is the state of a partition's copy.
+type Status struct {
+	wire.LinkPartition
+	Next     int64 // the log end offset
+	Copied   bool  // the stored mark is at the log end offset
+	CaughtUp bool  // see CaughtUpLag
+	Expiring bool  // see wire.LinkLag.Expiring
+}
 
 // maxTransactionWait is how long an open transaction holds back records before their partition counts as stalled. It exceeds the default
 // transaction.timeout.ms.
 const maxTransactionWait = 90 * time.Second
 
 // report returns false if this node no longer leads the partition.
-func (p *outgoing) report(now time.Time) (partitionReport, bool) {
+func (p *outgoing) report(now time.Time) (Status, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.observe(now) {
-		return partitionReport{}, false
+		return Status{}, false
 	}
-	out := unknownPartition(p.topicPartition, summary(lines(p.err)))
+	out := Status{LinkPartition: wire.LinkPartition{Topic: p.Topic, Partition: p.Partition, State: wire.LinkWaiting}}
+	if p.err != nil {
+		out.Error = strings.ReplaceAll(p.err.Error(), "\n", "; ")
+	}
 	out.End, out.Next = int64(p.ends.High), int64(p.ends.Next)
 	out.SourceEnd = p.shared.End
 	if p.mark != nil {
@@ -256,14 +265,14 @@ func (p *outgoing) report(now time.Time) (partitionReport, bool) {
 	out.RecordsBehind = max(0, out.End-max(p.next(p.ends.High), int64(p.ends.Start)))
 	out.SecondsBehind = p.lag.seconds(now)
 	out.Expiring = p.expiring && out.RecordsBehind > 0
-	out.Copied = p.loaded && !p.unstored && p.next(p.ends.Next) >= out.Next
-	out.CaughtUp = p.loaded && p.stableLag.isBelow(caughtUpLag, now)
+	out.Copied = p.loaded && !p.unstored && p.checkLost() == nil && p.next(p.ends.Next) >= out.Next
+	out.CaughtUp = p.loaded && p.stableLag.isBelow(CaughtUpLag, now)
 	switch {
 	case p.err == nil && out.CaughtUp && p.ends.Stable < p.ends.High && now.Sub(p.lag.goalAt) > maxTransactionWait:
 		out.Error = fmt.Sprintf("the records from offset %d on wait for an open transaction", p.ends.Stable)
-	case isStopped(p.err):
+	case copying.IsStopped(p.err):
 		out.State = wire.LinkStopped
-	case p.err == nil || now.Sub(p.failingSince) < stallGrace:
+	case p.err == nil || now.Sub(p.failingSince) < StallGrace:
 		out.State = wire.LinkCopying
 	}
 	return out, true

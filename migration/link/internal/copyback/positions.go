@@ -1,4 +1,4 @@
-package link
+package copyback
 
 // How the groups' offsets are translated. Each partition's leader does that with the map in its mark. Where markers or aborted records make
 // the map inexact, it counts them in its log, from the group's offset up to the next point. The result becomes a point too, so the counting
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/internal/offsetmap"
 )
 
@@ -24,90 +25,59 @@ const (
 	concurrentCounts    = 4
 )
 
-// positionQuery is an element of the request of opBackPositions, which lists all groups' offsets in the partitions that a broker leads.
-type positionQuery struct {
-	topicPartition
+// PositionQuery lists all groups' offsets in a partition.
+type PositionQuery struct {
+	copying.TopicPartition
 	There   kafkaproto.TopicID `json:"there"`
 	Offsets []int64            `json:"offsets"` // sorted
 }
 
-// positionResponse has the positions for each positionQuery, or nil if the leader does not copy to that topic yet.
-type positionResponse struct {
+// Positions has the positions for each PositionQuery, or nil if the leader does not copy to that topic yet.
+type Positions struct {
 	Positions [][]int64 `json:"positions"`
 	Counting  bool      `json:"counting,omitempty"` // another request would improve some of them
 }
 
-// planPositions sets the positions of the partitions that have groups, as far as their leaders know them.
-func (b *backRun) planPositions(ctx context.Context, p *backPlan) error {
-	if !b.record.copiesIn(p.local.image) {
-		return nil
+// Translate returns the offsets at the source for the groups' offsets in all partitions that this node leads.
+func (c *Copier) Translate(ctx context.Context, queries []PositionQuery) Positions {
+	partitions, _ := c.followImage()
+	readers := make(map[topicPartition][]int64, len(queries))
+	for _, query := range queries {
+		readers[query.TopicPartition] = query.Offsets
 	}
-	byLeader := map[int32][]positionQuery{}
-	for _, t := range p.topics {
-		for i, part := range t.partitions {
-			if len(part.readers) > 0 {
-				leader := t.Partitions[i].Leader
-				byLeader[leader] = append(byLeader[leader], positionQuery{part.topicPartition, t.there.TopicID, part.readers})
-			}
-		}
-	}
-	var mu sync.Mutex
-	err := forEach(unfencedBrokers(p.local.image), func(id int32) error {
-		queries := byLeader[id]
-		resp, err := callNode[positionResponse](ctx, b.source, id, opBackPositions, request{Positions: queries})
-		mu.Lock()
-		defer mu.Unlock()
-		p.counting = p.counting || resp.Counting
-		for i, positions := range resp.Positions[:min(len(queries), len(resp.Positions))] {
-			if len(positions) == len(queries[i].Offsets) {
-				p.partition(queries[i].topicPartition).positions = positions
-			}
-		}
-		return err
-	})
-	return p.tolerate(err)
-}
+	c.readers.Store(&readers)
 
-// servePositions serves opBackPositions.
-func (s *Service) servePositions(ctx context.Context, r *request) (any, error) {
-	_, run, err := s.find(ctx, r.Name)
-	if err != nil {
-		return nil, err
-	}
-	partitions, _ := run.back.followImage()
-	readers := make(map[topicPartition][]int64, len(r.Positions))
-	for _, query := range r.Positions {
-		readers[query.topicPartition] = query.Offsets
-	}
-	run.back.readers.Store(&readers)
-
-	image := s.Quorum.Image()
+	image := c.Node.Quorum.Image()
 	ctx, cancel := context.WithTimeout(ctx, countPeriod)
 	defer cancel()
-	resp := positionResponse{Positions: make([][]int64, len(r.Positions))}
+	resp := Positions{Positions: make([][]int64, len(queries))}
 	var taken atomic.Int64
 	var counting atomic.Bool
-	inParallel(make([]struct{}, concurrentCounts), concurrentCounts, func(struct{}) {
-		local := &localConnection{Service: s}
-		defer local.close()
-		for i := taken.Add(1) - 1; i < int64(len(r.Positions)); i = taken.Add(1) - 1 {
-			query := r.Positions[i]
-			t, ok := image.Topic(query.Topic)
-			if !ok {
-				continue
+	var all sync.WaitGroup
+	for range concurrentCounts {
+		all.Go(func() {
+			local := &Local{Dial: c.DialLocal}
+			defer local.Close()
+			for i := taken.Add(1) - 1; i < int64(len(queries)); i = taken.Add(1) - 1 {
+				query := queries[i]
+				t, ok := image.Topic(query.Topic)
+				if !ok {
+					continue
+				}
+				p := partitions[copying.PartitionID(t.ID, query.Partition)]
+				if p == nil || p.target.There != query.There {
+					continue
+				}
+				if !c.countRecords(ctx, local, p, query.Offsets) {
+					counting.Store(true)
+				}
+				resp.Positions[i] = p.positions(query.Offsets)
 			}
-			p := partitions[partitionOf(t.ID, query.Partition)]
-			if p == nil || p.there != query.There {
-				continue
-			}
-			if !p.countRecords(ctx, local, query.Offsets) {
-				counting.Store(true)
-			}
-			resp.Positions[i] = p.positions(query.Offsets)
-		}
-	})
+		})
+	}
+	all.Wait()
 	resp.Counting = counting.Load()
-	return resp, nil
+	return resp
 }
 
 // positions returns nil until the mark is loaded.
@@ -119,13 +89,13 @@ func (p *outgoing) positions(offsets []int64) []int64 {
 	}
 	positions := make([]int64, len(offsets))
 	for i := 0; p.mark != nil && i < len(offsets); i++ {
-		positions[i] = p.mark.position(offsets[i])
+		positions[i] = p.mark.Position(offsets[i])
 	}
 	return positions
 }
 
 // countRecords makes the map exact at sorted offsets. It reports whether it has finished.
-func (p *outgoing) countRecords(ctx context.Context, local *localConnection, offsets []int64) bool {
+func (c *Copier) countRecords(ctx context.Context, local *Local, p *outgoing, offsets []int64) bool {
 	for {
 		from, next, found := p.inexactRange(offsets)
 		if !found {
@@ -136,7 +106,7 @@ func (p *outgoing) countRecords(ctx context.Context, local *localConnection, off
 		}
 		var without [][2]int64 // the ranges without records to copy. Those that compaction has emptied may have had some.
 		bytes := 0
-		err := local.scan(ctx, p.P.ID(), from, next.Local, func(batch kafkaproto.Batch, committed bool) error {
+		err := c.scan(ctx, local, p.P.ID(), from, next.Local, func(batch kafkaproto.Batch, committed bool) error {
 			bytes += len(batch)
 			if !committed {
 				without = append(without, [2]int64{int64(batch.BaseOffset()), int64(batch.NextOffset())})
@@ -152,7 +122,7 @@ func (p *outgoing) countRecords(ctx context.Context, local *localConnection, off
 		}
 		for _, at := range append(slices.Clip(offsets), from) {
 			if err == nil && from <= at && at < next.Local {
-				p.mark.Map = p.mark.Map.Insert(at, next, ownRanges(without).others(at, next.Local))
+				p.mark.Map = p.mark.Map.Insert(at, next, Ranges(without).Others(at, next.Local))
 			}
 		}
 		p.mu.Unlock()

@@ -1,4 +1,4 @@
-package link
+package copyback
 
 // What this cluster's cleanup means for records that the former source has not received yet.
 
@@ -13,71 +13,72 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
 // runTombstoneReleases calls releaseTombstones as often as the cleaner looks for work. It runs on every broker, because followers compact
 // independently of their leader.
-func (c *backCopier) runTombstoneReleases(ctx context.Context) {
-	for env.Sleep(ctx, c.Env.Clock, max(time.Second, c.Config.Duration("log.cleaner.backoff.ms"))) {
+func (c *Copier) runTombstoneReleases(ctx context.Context) {
+	for env.Sleep(ctx, c.Node.Clock, max(time.Second, c.Node.Config.Duration("log.cleaner.backoff.ms"))) {
 		err := c.releaseTombstones(ctx)
-		if err != nil && ctx.Err() == nil && c.Retrying != nil {
-			c.Retrying("link_back", err, "link", c.opened.Name)
+		if err != nil && ctx.Err() == nil {
+			c.Retrying(err)
 		}
 	}
 }
 
 // releaseTombstones lets this broker's replicas expire the tombstones that the source has.
-func (c *backCopier) releaseTombstones(ctx context.Context) error {
-	c.followImage()
-	c.mu.Lock()
-	stored := c.progress
-	c.mu.Unlock()
-	if stored.Switch == nil {
+func (c *Copier) releaseTombstones(ctx context.Context) error {
+	_, plan := c.followImage()
+	if plan == nil {
 		return nil
 	}
-	image := c.Quorum.Image()
+	image := c.Node.Quorum.Image()
 	var replicas []*partition.Partition
 	var keys []string
-	for _, t := range returningTopics(image) {
-		if !strings.Contains(c.localConfig(image, t.Name, "cleanup.policy"), "compact") {
+	for _, t := range Topics(image) {
+		if !strings.Contains(c.Node.TopicConfig(image, t.Name, "cleanup.policy"), "compact") {
 			continue
 		}
-		var target copyTarget
-		if stored.Back != nil {
-			target = stored.targetOf(image, t)
-		}
+		target := plan.Target(image, t)
 		for _, part := range t.Partitions {
-			p, err := c.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID})
+			p, err := c.Node.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID})
 			switch {
 			case err != nil: // no local replica
-			case target == copyTarget{}:
-				p.ReleaseTombstones(kafkaproto.Offset(stored.Switch.sharedBoundary(t.ID, int32(part.ID)).first()))
+			case target.State == Unknown:
+				p.ReleaseTombstones(kafkaproto.Offset(plan.Boundary(t.ID, int32(part.ID)).First()))
 			default:
 				replicas = append(replicas, p)
-				keys = append(keys, markKey(target.producer, target.there, int32(part.ID)))
+				keys = append(keys, MarkKey(target.Producer, target.There, int32(part.ID)))
 			}
 		}
 	}
-	marks, err := c.readMarks(ctx, keys)
+	marks, err := ReadMarks(ctx, c.Marks, keys)
 	if err != nil {
 		return err
 	}
 	for i, p := range replicas {
-		copied := stored.Switch.sharedBoundary(p.ID().Topic, int32(p.ID().Partition)).first()
+		copied := plan.Boundary(p.ID().Topic, int32(p.ID().Partition)).First()
 		if marks[i] != nil {
-			copied = marks[i].forTopic(p.ID().Topic).Next
+			copied = marks[i].ForTopic(p.ID().Topic).Next
 		}
 		p.ReleaseTombstones(kafkaproto.Offset(copied))
 	}
 	return nil
 }
 
+// The interval of watchRetention, and the timeout of its lookups.
+const (
+	retentionInterval = 5 * time.Second
+	ageTimeout        = time.Minute
+)
+
 // watchRetention finds the partitions whose uncopied records have used up half of their retention, by time or by size.
-func (c *backCopier) watchRetention(ctx context.Context) {
-	for env.Sleep(ctx, c.Env.Clock, metadataInterval) {
+func (c *Copier) watchRetention(ctx context.Context) {
+	for env.Sleep(ctx, c.Node.Clock, retentionInterval) {
 		partitions, _ := c.followImage()
-		image := c.Quorum.Image()
+		image := c.Node.Quorum.Image()
 		var byTime []*outgoing
 		for _, p := range partitions {
 			if c.checkRetention(image, p) {
@@ -89,22 +90,22 @@ func (c *backCopier) watchRetention(ctx context.Context) {
 }
 
 // checkRetention updates p.expiring, or reports that the age of the records must be looked up for that.
-func (c *backCopier) checkRetention(image *controller.Image, p *outgoing) (needsAge bool) {
+func (c *Copier) checkRetention(image *controller.Image, p *outgoing) (needsAge bool) {
 	now, size := c.now(), p.P.Size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	behind := int64(p.ends.High) - p.next(p.ends.High)
-	lags := p.knowsLag() && behind > 0 && now.Sub(p.lag.goalAt) >= caughtUpLag
-	if !lags || !strings.Contains(c.localConfig(image, p.Topic, "cleanup.policy"), "delete") {
+	lags := p.knowsLag() && behind > 0 && now.Sub(p.lag.goalAt) >= CaughtUpLag
+	if !lags || !strings.Contains(c.Node.TopicConfig(image, p.Topic, "cleanup.policy"), "delete") {
 		p.expiring, p.ageCheckAt = false, time.Time{}
 		return false
 	}
 	bytes := float64(size) / float64(max(1, p.ends.Next-p.ends.Local)) * float64(behind)
-	if bytes > float64(limit(c.localConfig(image, p.Topic, "retention.bytes")))/2 {
+	if bytes > float64(copying.Limit(c.Node.TopicConfig(image, p.Topic, "retention.bytes")))/2 {
 		p.expiring = true
 		return false
 	}
-	retention := limit(c.localConfig(image, p.Topic, "retention.ms"))
+	retention := copying.Limit(c.Node.TopicConfig(image, p.Topic, "retention.ms"))
 	if retention == math.MaxInt64 {
 		p.expiring = false
 		return false
@@ -114,7 +115,7 @@ func (c *backCopier) checkRetention(image *controller.Image, p *outgoing) (needs
 }
 
 // checkAges looks up the first record of each partition that is younger than half of its retention. After an error the last result stays.
-func (c *backCopier) checkAges(ctx context.Context, image *controller.Image, list []*outgoing) {
+func (c *Copier) checkAges(ctx context.Context, image *controller.Image, list []*outgoing) {
 	if len(list) == 0 {
 		return
 	}
@@ -122,22 +123,24 @@ func (c *backCopier) checkAges(ctx context.Context, image *controller.Image, lis
 	requested := map[topicPartition]*outgoing{}
 	for _, topic := range byTopic(list) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic[0].Topic}
-		timestamp := max(0, c.now().UnixMilli()-limit(c.localConfig(image, t.Topic, "retention.ms"))/2)
+		timestamp := max(0, c.now().UnixMilli()-copying.Limit(c.Node.TopicConfig(image, t.Topic, "retention.ms"))/2)
 		for _, p := range topic {
 			requested[p.topicPartition] = p
-			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: int32(p.Epoch), Timestamp: timestamp, UnknownTags: undelayed()})
+			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: int32(p.Epoch), Timestamp: timestamp, UnknownTags: copying.Undelayed()})
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ageTimeout)
 	defer cancel()
-	resp, err := req.RequestWith(ctx, localBroker{c.Service})
+	local := &Local{Dial: c.DialLocal}
+	defer local.Close()
+	resp, err := req.RequestWith(ctx, local)
 	if err != nil {
 		return
 	}
 	for _, t := range resp.Topics {
 		for _, got := range t.Partitions {
-			if p := requested[topicPartition{t.Topic, got.Partition}]; p != nil && got.ErrorCode == 0 {
+			if p := requested[topicPartition{Topic: t.Topic, Partition: got.Partition}]; p != nil && got.ErrorCode == 0 {
 				p.mu.Lock()
 				p.expiring = got.Offset < 0 || got.Offset > p.next(p.ends.High)
 				p.ageCheckAt = c.now()

@@ -1,10 +1,11 @@
-package link
+package copyback
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 )
 
 const (
@@ -24,14 +26,14 @@ const (
 	maxProduceBytes = 8 << 20
 	// maxRoundPartitions limits the partitions with a backlog in a round, and the others.
 	maxRoundPartitions = 512
-	// batchInterval is how long a partition without a backlog collects records, while the cluster accepts writes.
-	batchInterval = time.Second
+	// BatchInterval is how long a partition without a backlog collects records, while the cluster accepts writes.
+	BatchInterval = time.Second
 )
 
-// sender copies the partitions that one broker of the source leads. Each round performs the steps of back_mark.go for some of them,
+// sender copies the partitions that one broker of the source leads. Each round performs the steps of mark.go for some of them,
 // with one request for each step.
 type sender struct {
-	*backCopier
+	copier *Copier
 	leader int32
 	broker kmsg.Requestor
 	wake   chan struct{}
@@ -39,7 +41,7 @@ type sender struct {
 	joiningMu sync.Mutex
 	joining   []*outgoing
 
-	local      localConnection
+	local      Local
 	builder    *kafkaproto.Builder
 	partitions []*outgoing // those that have waited longest come first
 	failed     map[*outgoing]error
@@ -52,7 +54,7 @@ type transfer struct {
 	unread     bool  // the source may have batches from readAt on
 	readAt     int64 // an offset of the source
 	sent       *sentBatch
-	mismatchAt int64 // the version of the mark, plus one, that did not explain a batch of the source
+	mismatched *int64 // the version of the mark that did not explain a batch of the source
 
 	batch          []byte // to produce in this round
 	servedAt       time.Time
@@ -64,15 +66,17 @@ type transfer struct {
 // sentBatch is a pending batch that the source probably has.
 type sentBatch struct {
 	pendingBatch
-	bytes     int
-	crc       uint32
-	timestamp kafkaproto.Timestamp
-	at        int64 // its offset, or -1 until the source has acknowledged it
+	bytes        int
+	crc          uint32
+	timestamp    kafkaproto.Timestamp
+	plainBytes   int // without compression
+	acknowledged bool
+	at           int64 // its offset, if it is acknowledged
 }
 
-func newSender(c *backCopier, leader int32) *sender {
+func newSender(c *Copier, leader int32) *sender {
 	return &sender{
-		backCopier: c, leader: leader, broker: c.client.Broker(int(leader)), wake: make(chan struct{}, 1), local: localConnection{Service: c.Service},
+		copier: c, leader: leader, broker: c.Broker(leader), wake: make(chan struct{}, 1), local: Local{Dial: c.DialLocal},
 		builder: kafkaproto.NewBuilder(), failed: map[*outgoing]error{}, roundBytes: maxCopyBytes,
 	}
 }
@@ -88,14 +92,14 @@ func (s *sender) add(p *outgoing) {
 }
 
 func (s *sender) run(ctx context.Context) {
-	defer s.local.close()
+	defer s.local.Close()
 	for ctx.Err() == nil {
 		switch {
 		case s.round(ctx):
-		case s.Quorum.Image().GoingBack():
-			s.wait(ctx, minBackoff, s.wake)
+		case s.copier.rejectsWrites():
+			s.copier.Node.Wait(ctx, copying.MinBackoff, s.wake)
 		default:
-			s.wait(ctx, backInterval, s.wake)
+			s.copier.Node.Wait(ctx, PollInterval, s.wake)
 		}
 	}
 }
@@ -103,6 +107,9 @@ func (s *sender) run(ctx context.Context) {
 // round reports whether it has made progress.
 func (s *sender) round(ctx context.Context) bool {
 	s.updatePartitions()
+	for _, p := range s.partitions {
+		s.check(p, p.checkLost())
+	}
 	s.throttled = false
 	s.begin(ctx)
 	read := s.readBack(ctx, s.selected(func(p *outgoing) bool { return p.unread }))
@@ -113,7 +120,7 @@ func (s *sender) round(ctx context.Context) bool {
 	if s.throttled {
 		s.roundBytes = max(s.roundBytes/2, minRoundBytes)
 	} else if built {
-		s.roundBytes = min(s.roundBytes+s.roundBytes/2, max(maxProduceBytes, nodeRoundBytes/int(s.senderCount.Load())))
+		s.roundBytes = min(s.roundBytes+s.roundBytes/2, max(maxProduceBytes, nodeRoundBytes/int(s.copier.senderCount.Load())))
 	}
 	return read || built || s.throttled || len(s.failed) > 0
 }
@@ -123,7 +130,7 @@ func (s *sender) updatePartitions() {
 	s.partitions = slices.DeleteFunc(s.partitions, func(p *outgoing) bool { return s.failed[p] != nil || p.replaced.Load() })
 	for p, err := range s.failed {
 		p.batch = nil
-		s.release(p, err)
+		s.copier.release(p, err)
 	}
 	clear(s.failed)
 	s.joiningMu.Lock()
@@ -160,7 +167,7 @@ func (s *sender) begin(ctx context.Context) {
 		carried, err := s.findCarried(ctx, p)
 		s.check(p, err)
 		if err == nil {
-			mark := copyMark{Next: boundary{p.shared.End, carried}.first(), At: p.shared.End, Carried: carried}
+			mark := Mark{Next: copying.Boundary{End: p.shared.End, Open: carried}.First(), At: p.shared.End, Carried: carried}
 			p.mu.Lock()
 			p.mark = mark.adopted(p.P.ID().Topic, p.Epoch)
 			p.mu.Unlock()
@@ -173,7 +180,7 @@ func (s *sender) begin(ctx context.Context) {
 func (s *sender) due() (due []*outgoing) {
 	type share struct{ partitions, bytes int }
 	var steady, backlog share
-	now, hurry := s.now(), s.Quorum.Image().GoingBack()
+	now, hurry := s.copier.now(), s.copier.rejectsWrites()
 	waiting := s.partitions[:0]
 	for _, p := range s.partitions {
 		own := &steady
@@ -181,7 +188,7 @@ func (s *sender) due() (due []*outgoing) {
 			own = &backlog
 		}
 		hasSpace := own.partitions < maxRoundPartitions && own.bytes < s.maxRoundBytes()/2
-		isTime := p.backlog || hurry || now.Sub(p.servedAt) >= batchInterval
+		isTime := p.backlog || hurry || now.Sub(p.servedAt) >= BatchInterval
 		if !hasSpace || !isTime || p.unread || s.failed[p] != nil {
 			waiting = append(waiting, p)
 			continue
@@ -201,17 +208,20 @@ func (s *sender) due() (due []*outgoing) {
 
 // maxRoundBytes is roundBytes, within the link's bandwidth.
 func (s *sender) maxRoundBytes() int {
-	if s.Bandwidth > 0 && !s.Quorum.Image().GoingBack() {
-		return int(min(int64(s.roundBytes), s.Bandwidth))
+	if bandwidth := s.copier.bandwidth(); bandwidth > 0 {
+		return int(min(int64(s.roundBytes), bandwidth))
 	}
 	return s.roundBytes
 }
 
 // uncopiedOffsets returns the number of stable offsets after the mark. It first moves the mark past deleted ones.
 func (s *sender) uncopiedOffsets(p *outgoing) int64 {
+	if p.mark.Lost {
+		return 0
+	}
 	ends, err := p.Ends()
 	if start := int64(ends.Start); err == nil && p.mark.Next < start { // `link back` objects to that, unless every group has read the records
-		err = p.change(s.readers.Load(), func(m *copyMark) { m.skip(start) })
+		err = p.change(s.copier.readers.Load(), func(m *Mark) { m.skip(start) })
 	}
 	s.check(p, err)
 	if err != nil {
@@ -225,16 +235,16 @@ var errMarkChanged = errors.New("another leader has changed the partition's prog
 // store is step 3.
 func (s *sender) store(ctx context.Context, partitions []*outgoing) {
 	var changed []*outgoing
-	var marks []storedMark
+	var marks []Entry
 	for _, p := range partitions {
 		if p.unstored && s.failed[p] == nil {
 			changed = append(changed, p)
 			marks = append(marks, p.encode())
 		}
 	}
-	results, err := s.exchangeMarks(ctx, marks)
+	results, err := s.copier.Marks(ctx, marks)
 	for i, p := range changed {
-		if err == nil && results[i].Version != versionConflict {
+		if err == nil && !results[i].IsConflict() {
 			p.stored(results[i].Version)
 		} else {
 			p.unload()
@@ -248,34 +258,34 @@ func (s *sender) produce(ctx context.Context, list []*outgoing) {
 	if len(list) == 0 {
 		return
 	}
-	s.logStep("stored")
+	s.copier.logStep("stored")
 	for len(list) > 0 {
 		n, size := 1, len(list[0].batch)
 		for ; n < len(list) && size+len(list[n].batch) <= maxProduceBytes; n++ {
 			size += len(list[n].batch)
 		}
-		sentAt := s.now()
+		sentAt := s.copier.now()
 		s.checkAll(list[:n], s.sendBatches(ctx, list[:n]))
-		s.awaitBandwidth(ctx, s.throttle(size, sentAt))
+		s.awaitBandwidth(ctx, s.copier.Throttle.Charge(size, s.copier.bandwidth(), sentAt, s.copier.now()))
 		list = list[n:]
 	}
-	s.logStep("produced")
+	s.copier.logStep("produced")
 }
 
 // awaitBandwidth ends early when writes are rejected.
 func (s *sender) awaitBandwidth(ctx context.Context, debt time.Duration) {
-	for ; debt > 0 && !s.Quorum.Image().GoingBack(); debt -= backInterval {
-		env.Sleep(ctx, s.Env.Clock, min(debt, backInterval))
+	for ; debt > 0 && !s.copier.rejectsWrites(); debt -= PollInterval {
+		env.Sleep(ctx, s.copier.Node.Clock, min(debt, PollInterval))
 	}
 }
 
 func (s *sender) sendBatches(ctx context.Context, list []*outgoing) error {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = -1
-	req.TimeoutMillis = int32(nodeTimeout.Milliseconds())
+	req.TimeoutMillis = int32(copying.BrokerTimeout.Milliseconds())
 	byName, byID := map[topicPartition]*outgoing{}, map[kafkaproto.TopicPartition]*outgoing{}
 	for _, topic := range byTopic(list) {
-		t := kmsg.ProduceRequestTopic{Topic: topic[0].Topic, TopicID: topic[0].there}
+		t := kmsg.ProduceRequestTopic{Topic: topic[0].Topic, TopicID: topic[0].target.There}
 		for _, p := range topic {
 			t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Partition, Records: p.batch})
 			byName[p.topicPartition], byID[p.atSource()] = p, p
@@ -293,7 +303,7 @@ func (s *sender) sendBatches(ctx context.Context, list []*outgoing) error {
 	}
 	for _, t := range resp.Topics {
 		for i, got := range t.Partitions {
-			p := cmp.Or(byName[topicPartition{t.Topic, got.Partition}], byID[partitionOf(t.TopicID, got.Partition)])
+			p := cmp.Or(byName[topicPartition{Topic: t.Topic, Partition: got.Partition}], byID[copying.PartitionID(t.TopicID, got.Partition)])
 			if p != nil {
 				s.check(p, s.produced(p, &t.Partitions[i]))
 			}
@@ -306,30 +316,36 @@ func (s *sender) sendBatches(ctx context.Context, list []*outgoing) error {
 func (s *sender) produced(p *outgoing, got *kmsg.ProduceResponseTopicPartition) error {
 	switch code := kafkaproto.ErrorForCode(got.ErrorCode); code {
 	case nil:
+		if got.BaseOffset >= 0 && got.BaseOffset < p.mark.At {
+			return s.markLost(p)
+		}
+		p.sent.acknowledged = got.BaseOffset >= 0
 		p.sent.at = got.BaseOffset
 		return nil
 	case kafkaproto.ErrOutOfOrderSequenceNumber, kafkaproto.ErrDuplicateSequenceNumber: // a former leader was faster
 		return fmt.Errorf("the source returned %w", code)
-	case kafkaproto.ErrMessageTooLarge, kafkaproto.ErrRecordListTooLarge:
-		return stoppedError{fmt.Errorf("the record at offset %d is too large for the source: raise the topic's max.message.bytes and segment.bytes there", p.mark.Next)}
+	case kafkaproto.ErrMessageTooLarge: // the producer has compressed it better. The size without compression also suits any codec of the source.
+		need := min(math.MaxInt32, int64(p.sent.plainBytes)/7*8+kafkaproto.BatchHeaderLen)
+		return errors.Join(fmt.Errorf("the record at offset %d waits until the link has raised max.message.bytes at the source", p.mark.Next),
+			p.change(s.copier.readers.Load(), func(m *Mark) { m.MaxBytes = need }))
+	case kafkaproto.ErrRecordListTooLarge:
+		return copying.Stopped(fmt.Errorf("the record at offset %d is too large for the source: raise the topic's segment.bytes there", p.mark.Next))
 	}
-	return s.rejection(got.ErrorCode, got.ErrorMessage, "Write", "--topic "+p.Topic)
+	return s.copier.Rejection(got.ErrorCode, got.ErrorMessage, "Write", "--topic "+p.Topic)
 }
 
 // awaitThrottle waits as long as a response of the source demands.
 func (s *sender) awaitThrottle(ctx context.Context, millis int32) {
 	if millis > 0 {
 		s.throttled = true
-		s.throttledAt.Store(new(s.now()))
-		env.Sleep(ctx, s.Env.Clock, time.Duration(millis)*time.Millisecond)
+		s.copier.Throttle.NoteQuota(s.copier.now())
+		env.Sleep(ctx, s.copier.Node.Clock, time.Duration(millis)*time.Millisecond)
 	}
 }
 
-func partitionOf(topic kafkaproto.TopicID, partition int32) kafkaproto.TopicPartition {
-	return kafkaproto.TopicPartition{Topic: topic, Partition: kafkaproto.PartitionID(partition)}
+func (p *outgoing) atSource() kafkaproto.TopicPartition {
+	return copying.PartitionID(p.target.There, p.Partition)
 }
-
-func (p *outgoing) atSource() kafkaproto.TopicPartition { return partitionOf(p.there, p.Partition) }
 
 // byTopic groups partitions for a request. The first one stays first.
 func byTopic(list []*outgoing) (topics [][]*outgoing) {
@@ -350,7 +366,7 @@ func byTopic(list []*outgoing) (topics [][]*outgoing) {
 func fetchAll(ctx context.Context, broker kmsg.Requestor, req *kmsg.FetchRequest, list []*outgoing,
 	describe func(*outgoing, *kmsg.FetchRequestTopicPartition) kafkaproto.TopicID, visit func(*outgoing, *kmsg.FetchResponseTopicPartition)) (throttleMillis int32, _ error) {
 	req.SessionEpoch = -1
-	req.UnknownTags = undelayed()
+	req.UnknownTags = copying.Undelayed()
 	requested := make(map[kafkaproto.TopicPartition]*outgoing, len(list))
 	for _, topic := range byTopic(list) {
 		var t kmsg.FetchRequestTopic
@@ -359,7 +375,7 @@ func fetchAll(ctx context.Context, broker kmsg.Requestor, req *kmsg.FetchRequest
 			row.Partition = p.Partition
 			t.TopicID = describe(p, &row)
 			t.Partitions = append(t.Partitions, row)
-			requested[partitionOf(t.TopicID, p.Partition)] = p
+			requested[copying.PartitionID(t.TopicID, p.Partition)] = p
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -372,7 +388,7 @@ func fetchAll(ctx context.Context, broker kmsg.Requestor, req *kmsg.FetchRequest
 	}
 	for _, t := range resp.Topics {
 		for i, got := range t.Partitions {
-			if p := requested[partitionOf(t.TopicID, got.Partition)]; p != nil {
+			if p := requested[copying.PartitionID(t.TopicID, got.Partition)]; p != nil {
 				visit(p, &t.Partitions[i])
 			}
 		}

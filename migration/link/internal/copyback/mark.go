@@ -1,4 +1,4 @@
-package link
+package copyback
 
 // How each record reaches the source exactly once.
 //
@@ -9,10 +9,10 @@ package link
 // A sequence number does not identify an offset in this cluster, because replicas compact and delete independently. So a partition has a
 // mark, and its leader repeats these steps:
 //
-//  1. Read the source's new batches. If one of them is pending, verify it, and advance the mark (back_verify.go).
-//  2. Build the next batch, and add its range of offsets to the pending ones (back_records.go).
-//  3. Store the mark, on the condition that no other leader has changed it (back_store.go).
-//  4. Produce the batch (back_sender.go).
+//  1. Read the source's new batches. If one of them is pending, verify it, and advance the mark (verify.go).
+//  2. Build the next batch, and add its range of offsets to the pending ones (records.go).
+//  3. Store the mark, on the condition that no other leader has changed it (store.go).
+//  4. Produce the batch (sender.go).
 //
 // A former leader that is delayed after step 3 can only write a batch that is pending, or one whose sequence number is used. If the source
 // has expired the producer's state just then, it accepts the latter, and step 1 reports the duplicate.
@@ -25,29 +25,34 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/migration/link/internal/offsetmap"
 )
 
-// copyMark is the progress of a partition. Fields may be added but never renamed.
-type copyMark struct {
+// Mark is the progress of a partition. Fields may be added but never renamed.
+type Mark struct {
 	Next    int64  `json:"next"`              // the source has the committed records below this offset of this cluster
 	At      int64  `json:"at"`                // they end at this offset of the source
 	Records int64  `json:"records,omitempty"` // their number
 	First   *int64 `json:"first,omitempty"`   // the source's offset of the first of them; release 0.8.0 omits it
 	// Carried lists the transactions that spanned the switch, whose first parts the source has aborted.
-	Carried []openTransaction `json:"carried,omitempty"`
-	Pending []pendingBatch    `json:"pending,omitempty"` // the source may receive one of them next
-	Offsets map[int64]int64   `json:"offsets,omitempty"` // earlier values of Next and At; only release 0.8.0 adds to them
+	Carried []copying.OpenTransaction `json:"carried,omitempty"`
+	Pending []pendingBatch            `json:"pending,omitempty"` // the source may receive one of them next
+	Offsets map[int64]int64           `json:"offsets,omitempty"` // earlier values of Next and At; only release 0.8.0 adds to them
 
 	// Release 0.8.0 omits the other fields.
 	Topic string                 `json:"topic,omitempty"` // this cluster's topic ID
 	Epoch kafkaproto.LeaderEpoch `json:"epoch,omitempty"` // of the last leader whose log is known to have the records below Next
 	Map   offsetmap.Map          `json:"map,omitempty"`
-	Own   ownRanges              `json:"own,omitempty"`
+	Own   Ranges                 `json:"own,omitempty"`
 	// Skipped counts the offsets that this cluster had deleted before their turn. All are below SkippedTo.
 	Skipped   int64 `json:"skipped,omitempty"`
 	SkippedTo int64 `json:"skipped_to,omitempty"`
 	Restamped int64 `json:"restamped,omitempty"` // the number of records whose timestamps the source has replaced
+
+	// Release 0.9.0 omits these.
+	Lost     bool  `json:"lost,omitempty"`      // the source has stored a copy below At, so it lacks earlier records
+	MaxBytes int64 `json:"max_bytes,omitempty"` // the max.message.bytes that the source needs for a pending batch, which it has rejected
 }
 
 type pendingBatch struct {
@@ -57,18 +62,18 @@ type pendingBatch struct {
 	Epoch   kafkaproto.LeaderEpoch `json:"epoch,omitempty"` // of the leader that has read it
 }
 
-func (m *copyMark) sequence() int32 { return int32(m.Records & math.MaxInt32) }
+func (m *Mark) sequence() int32 { return int32(m.Records & math.MaxInt32) }
 
-// first returns the source's offset of the first copied record. Without First, it assumes that no late write lies between the copies.
-func (m *copyMark) first() int64 {
+// FirstCopy returns the source's offset of the first copied record. Without First, it assumes that no late write lies between the copies.
+func (m *Mark) FirstCopy() int64 {
 	if m.First != nil {
 		return *m.First
 	}
 	return m.At - m.Records
 }
 
-// position returns an offset of the source, below which it has no copy of a record that is at or above an offset of this cluster.
-func (m *copyMark) position(local int64) (at int64) {
+// Position returns an offset of the source, below which it has no copy of a record that is at or above an offset of this cluster.
+func (m *Mark) Position(local int64) (at int64) {
 	for next, there := range m.Offsets {
 		if next <= local {
 			at = max(at, there)
@@ -82,7 +87,7 @@ func (m *copyMark) position(local int64) (at int64) {
 }
 
 // adopted returns a copy of a new mark, or of one that release 0.8.0 has stored, with the fields that those lack.
-func (m copyMark) adopted(topic kafkaproto.TopicID, epoch kafkaproto.LeaderEpoch) *copyMark {
+func (m Mark) adopted(topic kafkaproto.TopicID, epoch kafkaproto.LeaderEpoch) *Mark {
 	m.Topic = topic.String()
 	m.Epoch = epoch
 	m.Map = offsetmap.Map{{Local: m.Next}}
@@ -96,12 +101,12 @@ func (m copyMark) adopted(topic kafkaproto.TopicID, epoch kafkaproto.LeaderEpoch
 	return &m
 }
 
-// forTopic returns the mark for a topic that has replaced its own in this cluster, while the source has kept its topic.
-func (m *copyMark) forTopic(topic kafkaproto.TopicID) *copyMark {
+// ForTopic returns the mark for a topic that has replaced its own in this cluster, while the source has kept its topic.
+func (m *Mark) ForTopic(topic kafkaproto.TopicID) *Mark {
 	if m.Topic == topic.String() {
 		return m
 	}
-	next := &copyMark{At: m.At, Records: m.Records, Own: m.Own, Topic: topic.String(), Map: offsetmap.Map{{Copy: m.At}}}
+	next := &Mark{At: m.At, Records: m.Records, Own: m.Own, Lost: m.Lost, Topic: topic.String(), Map: offsetmap.Map{{Copy: m.At}}}
 	for _, batch := range m.Pending { // the source may have used their sequence numbers
 		next.Pending = append(next.Pending, pendingBatch{Records: batch.Records, Digest: batch.Digest})
 	}
@@ -109,27 +114,27 @@ func (m *copyMark) forTopic(topic kafkaproto.TopicID) *copyMark {
 }
 
 // advance moves the mark past offsets that have no records to copy.
-func (m *copyMark) advance(next int64) {
+func (m *Mark) advance(next int64) {
 	m.Next = max(m.Next, next)
 	m.Map = m.Map.Append(m.Next, m.At, 0)
 }
 
 // skip moves the mark to the log start offset.
-func (m *copyMark) skip(start int64) {
+func (m *Mark) skip(start int64) {
 	m.Skipped += start - m.Next
 	m.SkippedTo = start
 	m.advance(start)
 }
 
 // rewind moves the mark back to where an unclean election has truncated the log. The source keeps the lost records.
-func (m *copyMark) rewind(next int64) {
+func (m *Mark) rewind(next int64) {
 	m.Next = next
 	m.Map = m.Map.Truncate(next)
 	m.Offsets = nil
 }
 
 // expect adds a pending batch.
-func (m *copyMark) expect(batch pendingBatch) {
+func (m *Mark) expect(batch pendingBatch) {
 	m.Pending = append(slices.DeleteFunc(m.Pending, func(other pendingBatch) bool {
 		return other.Next == batch.Next && other.Records == batch.Records && other.Digest == batch.Digest
 	}), batch)
@@ -137,7 +142,7 @@ func (m *copyMark) expect(batch pendingBatch) {
 
 // pendingOf returns a pending batch with a number of records, and with a digest unless that is nil. Of several it returns the one that ends
 // first, so that no record is omitted.
-func (m *copyMark) pendingOf(records int64, digest *recordDigest) (found pendingBatch, ok bool) {
+func (m *Mark) pendingOf(records int64, digest *recordDigest) (found pendingBatch, ok bool) {
 	for _, batch := range m.Pending {
 		matches := int64(batch.Records) == records && (digest == nil || batch.Digest == uint64(*digest))
 		if matches && (!ok || batch.Next < found.Next) {
@@ -147,8 +152,14 @@ func (m *copyMark) pendingOf(records int64, digest *recordDigest) (found pending
 	return found, ok
 }
 
+// IsPending reports whether a pending batch has a number of records.
+func (m *Mark) IsPending(records int64) bool {
+	_, ok := m.pendingOf(records, nil)
+	return ok
+}
+
 // confirm advances the mark past a batch that the source has at an offset.
-func (m *copyMark) confirm(batch pendingBatch, at int64) {
+func (m *Mark) confirm(batch pendingBatch, at int64) {
 	if m.Records == 0 {
 		m.First = &at
 	}
@@ -157,17 +168,18 @@ func (m *copyMark) confirm(batch pendingBatch, at int64) {
 	m.Next = max(m.Next, batch.Next)
 	m.Epoch = batch.Epoch
 	m.Pending = nil
+	m.MaxBytes = 0
 	m.Map = m.Map.Append(m.Next, at, int64(batch.Records))
 	m.Own = m.Own.add(at, m.At)
 }
 
-// ownRanges are sorted ranges of the source's offsets that have only copies, and so no late writes. The ends are exclusive.
-type ownRanges [][2]int64
+// Ranges are sorted ranges of the source's offsets that have only copies, and so no late writes. The ends are exclusive.
+type Ranges [][2]int64
 
 // maxOwnRanges limits them. The search for late writes reads the others.
 const maxOwnRanges = 16
 
-func (r ownRanges) add(from, to int64) ownRanges {
+func (r Ranges) add(from, to int64) Ranges {
 	if n := len(r); n > 0 && r[n-1][1] >= from {
 		r[n-1][1] = max(r[n-1][1], to)
 		return r
@@ -179,8 +191,8 @@ func (r ownRanges) add(from, to int64) ownRanges {
 	return append(r, [2]int64{from, to})
 }
 
-// pass returns the first offset from one on that is in no range.
-func (r ownRanges) pass(offset int64) int64 {
+// Pass returns the first offset from one on that is in no range.
+func (r Ranges) Pass(offset int64) int64 {
 	for _, own := range r {
 		if own[0] <= offset {
 			offset = max(offset, own[1])
@@ -189,8 +201,8 @@ func (r ownRanges) pass(offset int64) int64 {
 	return offset
 }
 
-// others returns the number of offsets in [from, to) that are in no range.
-func (r ownRanges) others(from, to int64) int64 {
+// Others returns the number of offsets in [from, to) that are in no range.
+func (r Ranges) Others(from, to int64) int64 {
 	count := max(0, to-from)
 	for _, own := range r {
 		count -= max(0, min(to, own[1])-max(from, own[0]))

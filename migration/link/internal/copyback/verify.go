@@ -1,4 +1,4 @@
-package link
+package copyback
 
 // How a sender reads its batches back from the source. It sends a partition's next batch only after it has read the log to its end. So it
 // finds the batch of a former leader, and notices copies that no mark explains, for example after a restore of this cluster.
@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/migration/link/internal/copying"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -30,7 +31,7 @@ func (s *sender) readBack(ctx context.Context, list []*outgoing) (progressed boo
 		if p.sent != nil {
 			row.PartitionMaxBytes += int32(p.sent.bytes)
 		}
-		return p.there
+		return p.target.There
 	}, func(p *outgoing, got *kmsg.FetchResponseTopicPartition) {
 		before := p.readAt
 		switch got.ErrorCode {
@@ -39,7 +40,7 @@ func (s *sender) readBack(ctx context.Context, list []*outgoing) (progressed boo
 		case kafkaproto.ErrOffsetOutOfRange.Num:
 			outOfRange = append(outOfRange, p)
 		default:
-			s.check(p, s.sourceError(got.ErrorCode, "Read", "--topic "+p.Topic))
+			s.check(p, s.copier.SourceError(got.ErrorCode, "Read", "--topic "+p.Topic))
 		}
 		progressed = progressed || p.readAt > before || !p.unread
 	})
@@ -51,7 +52,10 @@ func (s *sender) readBack(ctx context.Context, list []*outgoing) (progressed boo
 
 func (s *sender) verifyBatches(p *outgoing, got *kmsg.FetchResponseTopicPartition) error {
 	for batch, rest, err := kafkaproto.NextBatch(got.RecordBatches); err == nil; batch, rest, err = kafkaproto.NextBatch(rest) {
-		if int64(batch.ProducerID()) == p.producer && int64(batch.NextOffset()) > p.mark.At {
+		if int64(batch.ProducerID()) == p.target.Producer && int64(batch.NextOffset()) > p.mark.At {
+			if int64(batch.BaseOffset()) < p.mark.At {
+				return s.markLost(p)
+			}
 			err := s.verify(p, batch)
 			if err != nil {
 				return err
@@ -67,7 +71,7 @@ func (s *sender) verifyBatches(p *outgoing, got *kmsg.FetchResponseTopicPartitio
 	}
 	p.unread = false
 	sent := p.sent
-	if sent == nil || sent.at < p.mark.At || sent.at+int64(sent.Records) > got.LogStartOffset {
+	if sent == nil || !sent.acknowledged || sent.at < p.mark.At || sent.at+int64(sent.Records) > got.LogStartOffset {
 		return nil
 	}
 	// The source has deleted the batch already. Its response to a duplicate may concern another batch of that length.
@@ -78,6 +82,13 @@ func (s *sender) verifyBatches(p *outgoing, got *kmsg.FetchResponseTopicPartitio
 	return s.confirm(p, pending, sent.at, sent.timestamp)
 }
 
+// markLost stops the partition, once its mark is stored. Later records hide the loss, so only the mark remembers it.
+func (s *sender) markLost(p *outgoing) error {
+	p.unread = false
+	p.sent = nil
+	return p.change(s.copier.readers.Load(), func(m *Mark) { m.Lost = true })
+}
+
 // verify compares a batch of the source with the pending ones. If the source has already compacted it, or has replaced its timestamps,
 // only its header can be compared.
 func (s *sender) verify(p *outgoing, batch kafkaproto.Batch) error {
@@ -86,7 +97,7 @@ func (s *sender) verify(p *outgoing, batch kafkaproto.Batch) error {
 		return err
 	}
 	records := batch.LastOffsetDelta() + 1
-	restamped := batch.TimestampType() == kafkaproto.LogAppendTime // someone has reverted the topic's config, until backSync replaces it
+	restamped := batch.TimestampType() == kafkaproto.LogAppendTime // someone has reverted the topic's config, until the link replaces it
 	var digest *recordDigest
 	switch {
 	case restamped:
@@ -105,23 +116,23 @@ func (s *sender) verify(p *outgoing, batch kafkaproto.Batch) error {
 	pending, ok := p.mark.pendingOf(int64(records), digest)
 	if ok && batch.BaseSequence() == p.mark.sequence() {
 		if restamped {
-			s.Logger.Warn("the link's source has replaced the timestamps of copied records", "link", s.opened.Name, "partition", p.String(), "records", records)
-			err = p.change(s.readers.Load(), func(m *copyMark) { m.Restamped += int64(records) })
+			s.copier.Logger.Warn("the link's source has replaced the timestamps of copied records", "partition", p.String(), "records", records)
+			err = p.change(s.copier.readers.Load(), func(m *Mark) { m.Restamped += int64(records) })
 		}
 		return errors.Join(err, s.confirm(p, pending, int64(batch.BaseOffset()), batch.MaxTimestamp()))
 	}
 	p.unload()
-	if p.mismatchAt != p.version+1 { // the stored mark may explain it
-		p.mismatchAt = p.version + 1
+	if p.mismatched == nil || *p.mismatched != p.version { // the stored mark may explain it
+		p.mismatched = new(p.version)
 		return errMarkChanged
 	}
-	return stoppedError{fmt.Errorf("the source has unknown copies at its offset %d: either it has changed them, or this cluster has lost its progress: %s", batch.BaseOffset(), copyWholeTopic)}
+	return copying.Stopped(fmt.Errorf("the source has unknown copies at its offset %d: either it has changed them, or this cluster has lost its progress: %s", batch.BaseOffset(), CopyWholeTopic))
 }
 
 func (s *sender) confirm(p *outgoing, batch pendingBatch, at int64, timestamp kafkaproto.Timestamp) error {
 	p.sent = nil
 	p.succeed(timestamp)
-	return p.change(s.readers.Load(), func(m *copyMark) { m.confirm(batch, at) })
+	return p.change(s.copier.readers.Load(), func(m *Mark) { m.confirm(batch, at) })
 }
 
 // passDeleted moves readAt to the source's log start offset. The source's retention may delete copies of old records at once.
@@ -134,18 +145,18 @@ func (s *sender) passDeleted(ctx context.Context, list []*outgoing) error {
 			ordered = append(ordered, p)
 		}
 	}
-	starts, err := s.listOffsetsOf(ctx, names, partition.EarliestTimestamp)
+	starts, err := s.copier.ListOffsets(ctx, names, partition.EarliestTimestamp)
 	if err != nil {
 		return err
 	}
-	ends, err := s.listOffsetsOf(ctx, names, partition.LatestTimestamp)
+	ends, err := s.copier.ListOffsets(ctx, names, partition.LatestTimestamp)
 	if err != nil {
 		return err
 	}
-	for i, p := range ordered {
-		switch start := starts[i].Offset; {
-		case ends[i].Offset < p.mark.At:
-			s.check(p, stoppedError{errors.New("the source has lost records: " + copyWholeTopic)})
+	for _, p := range ordered {
+		switch start := starts[p.topicPartition]; {
+		case ends[p.topicPartition] < p.mark.At:
+			s.check(p, errLost)
 		case start <= p.readAt:
 			s.check(p, fmt.Errorf("offset %d of the source is not readable yet", p.readAt))
 		default:
@@ -159,7 +170,7 @@ func (s *sender) passDeleted(ctx context.Context, list []*outgoing) error {
 // findDeletedBatch determines whether the source has accepted a pending batch without an acknowledgement, and deleted it.
 func (s *sender) findDeletedBatch(ctx context.Context, p *outgoing, start int64) error {
 	m := p.mark
-	if len(m.Pending) == 0 || (p.sent != nil && p.sent.at >= 0) {
+	if len(m.Pending) == 0 || (p.sent != nil && p.sent.acknowledged) {
 		return nil
 	}
 	req := kmsg.NewPtrDescribeProducersRequest()
@@ -173,15 +184,15 @@ func (s *sender) findDeletedBatch(ctx context.Context, p *outgoing, start int64)
 	}
 	got := resp.Topics[0].Partitions[0]
 	if got.ErrorCode != 0 {
-		return s.sourceError(got.ErrorCode, "Read", "--topic "+p.Topic)
+		return s.copier.SourceError(got.ErrorCode, "Read", "--topic "+p.Topic)
 	}
 	for _, producer := range got.ActiveProducers {
-		if producer.ProducerID != p.producer {
+		if producer.ProducerID != p.target.Producer {
 			continue
 		}
 		pending, ok := m.pendingOf(int64((producer.LastSequence+1-m.sequence())&math.MaxInt32), nil)
 		if ok { // verifyBatches confirms it, unless it is still in the log
-			p.sent = &sentBatch{pendingBatch: pending, at: p.readAt}
+			p.sent = &sentBatch{pendingBatch: pending, acknowledged: true, at: p.readAt}
 		}
 		return nil
 	}
@@ -189,5 +200,5 @@ func (s *sender) findDeletedBatch(ctx context.Context, p *outgoing, start int64)
 	if _, ok := m.pendingOf(start-p.readAt, nil); !ok {
 		return nil
 	}
-	return p.change(s.readers.Load(), func(m *copyMark) { m.Own = m.Own.add(p.readAt, start) })
+	return p.change(s.copier.readers.Load(), func(m *Mark) { m.Own = m.Own.add(p.readAt, start) })
 }
