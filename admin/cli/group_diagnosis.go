@@ -165,6 +165,9 @@ func positionFacts(p *diagnosis.Position) string {
 	if p.WaitSeconds != nil {
 		text = fmt.Sprintf("%d unread, waiting for %s; %s", p.Records, span(p.WaitSeconds), text)
 	}
+	if p.DeletedOffsets > 0 {
+		text += fmt.Sprintf("; %d deleted unread", p.DeletedOffsets)
+	}
 	if p.FetchOffset != nil {
 		text += fmt.Sprintf("; the member fetches at offset %d", *p.FetchOffset)
 	}
@@ -180,6 +183,9 @@ func (g *GroupDescription) writeDiagnosis(w io.Writer) error {
 	lines := []string{"diagnosis: " + headline(d)}
 	for _, p := range d.Partitions {
 		lines = append(lines, "  "+p.String(), "    "+positionFacts(&p))
+		if p.Host == "" && p.State == diagnosis.Stuck {
+			lines = append(lines, "    restart the consumer that should read it")
+		}
 		if p.Records > 0 && p.Offset >= 0 && (d.Warning || p.State == diagnosis.Stuck) {
 			flags := fmt.Sprintf("--partition %d --offset %d --count 1", p.Partition, p.Offset)
 			lines = append(lines, "    show the record: "+commandOn("consume", p.Topic, flags))

@@ -142,9 +142,9 @@ func (l GroupList) AddDetails(ctx context.Context, t Target) {
 		return
 	}
 	defer done()
-	diagnosing, cancel := context.WithTimeout(ctx, t.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	reports := diagnoseGroups(diagnosing, client, distinct(l.Names()), false)
+	reports := diagnoseGroups(ctx, client, distinct(l.Names()), false)
 	o := DescribeGroupsOptions{View: GroupOffsets, diagnosed: true}
 	rows := map[string]*GroupSummary{}
 	for i := range l {

@@ -69,8 +69,10 @@ func (c selectionCluster) state() (lines []string) {
 		"topic describe orders other", "config describe topic", "config describe broker --default", "config describe broker-logger 1",
 		"group describe --all", "acl list", "quota list", "user list",
 	} {
+		inDiagnosis := false // it follows the offsets with a delay
 		for line := range strings.Lines(c.must(command)) {
-			if strings.HasPrefix(line, "diagnosis: ") { // it follows the offsets with a delay
+			inDiagnosis = strings.HasPrefix(line, "diagnosis: ") || (inDiagnosis && strings.HasPrefix(line, " "))
+			if inDiagnosis {
 				continue
 			}
 			lines = append(lines, command+": "+strings.Join(strings.Fields(line), " "))
