@@ -94,7 +94,7 @@ func (d *decision) addPartitions(c CreatePartitionsTopic, ring *ring) error {
 }
 
 func (d *decision) placeNewPartitions(c CreatePartitionsTopic, t *Topic, count int, ring *ring) ([][]int32, error) {
-	factor := len(t.Partitions[0].Replicas)
+	factor := len(t.Partitions[0].Targets()) // Kafka also counts the replicas that a reassignment is removing
 	if c.Assignments == nil {
 		return ring.place(count, factor)
 	}

@@ -61,9 +61,9 @@ func policyViolation(key string, limit int64, format string, args ...any) error 
 	return kafkaproto.ErrPolicyViolation.With("%s, but %s is %d.", fmt.Sprintf(format, args...), key, limit)
 }
 
-// checkNewTopic checks a topic that is about to be created.
+// checkNewTopic checks a topic that is about to be created. Any client can claim _schemas for the registry, whose own topic has one partition.
 func (p topicPolicy) checkNewTopic(name string, replicas [][]int32, configs map[string]string) error {
-	if hasInternalReplicas(name, configs) {
+	if kafkaproto.InternalTopic(name) || (hasInternalReplicas(name, configs) && len(replicas) == 1) {
 		return nil
 	}
 	if err := p.checkPartitions(name, len(replicas)); err != nil {
@@ -172,5 +172,9 @@ func (d *decision) checkConfigPolicy(id ConfigResource, current, next map[string
 	if id.Name == "" {
 		limits = after
 	}
-	return limits.checkRetention("Topics", before.retentionOf(nil), after.retentionOf(nil))
+	deleting := map[string]string{"cleanup.policy": "delete"} // such topics inherit the retention even if the default policy is compact
+	return cmp.Or(
+		limits.checkRetention("Topics", before.retentionOf(nil), after.retentionOf(nil)),
+		limits.checkRetention("Topics", before.retentionOf(deleting), after.retentionOf(deleting)),
+	)
 }
