@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -91,7 +92,7 @@ func coordinatorMessage(err error) *string {
 }
 
 func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, key string, isolation *isolation) coordinator {
-	none := coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}}
+	none := noCoordinator(nil)
 	name := kafkaproto.OffsetsTopic
 	switch req.CoordinatorType { // 0 in version 0
 	case groupCoordinator:
@@ -114,10 +115,21 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	if c, ok := coordinatorOfStandby(r, req.CoordinatorType, name, key); ok {
 		return c
 	}
+	c := s.locateCoordinator(r, name, key, isolation)
+	switch req.CoordinatorType {
+	case groupCoordinator:
+		r.traceOutcome(c.err, clientlist.OnGroup, key, 0)
+	case transactionCoordinator:
+		r.traceOutcome(c.err, clientlist.OnTransactionalID, key, 0)
+	}
+	return c
+}
+
+// locateCoordinator returns the leader of the key's partition in the coordinator's topic.
+func (s *Server) locateCoordinator(r *request, name, key string, isolation *isolation) coordinator {
 	topic := s.coordinatorTopic(name)
 	if topic == nil {
-		none.err = kafkaproto.ErrCoordinatorNotAvailable
-		return none
+		return noCoordinator(kafkaproto.ErrCoordinatorNotAvailable)
 	}
 	t := r.conn.topology(s.quorum.Image())
 	p := topic.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(topic.Partitions)))]
@@ -126,8 +138,11 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 		at, _ := t.address(b)
 		return coordinator{id: t.target(topic, p), at: at}
 	}
-	none.err = kafkaproto.ErrCoordinatorNotAvailable
-	return none
+	return noCoordinator(kafkaproto.ErrCoordinatorNotAvailable)
+}
+
+func noCoordinator(err error) coordinator {
+	return coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}, err: err}
 }
 
 // coordinatorTopic returns a coordinator's topic. It creates the topic if it is missing, and returns nil if that fails.

@@ -375,6 +375,20 @@ func TestRetriableErrorsAreListedOnceTheyPersist(t *testing.T) {
 	})
 }
 
+func TestMissingCoordinatorIsListedOnceItPersists(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startBroker(t, withConfig("offsets.topic.replication.factor=3"))
+		c := b.dialAs("app")
+		for _, want := range []string{"", "COORDINATOR_NOT_AVAILABLE FindCoordinator billing"} {
+			roundTrip[*kmsg.FindCoordinatorResponse](c, findCoordinator(4, groupCoordinator, "billing"))
+			if got := b.errorsOf("app"); got != want {
+				t.Errorf("listed %q, want %q", got, want)
+			}
+			advance(clients.PersistentAfter)
+		}
+	})
+}
+
 func TestSuccessEndsARetriableError(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := startBroker(t)
