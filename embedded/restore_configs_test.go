@@ -199,13 +199,19 @@ func TestRestoredTopicGetsTheConfigsThatTheClusterAccepts(t *testing.T) {
 
 func TestRestoreKeepsToARetentionLimit(t *testing.T) {
 	f := startFillTarget(t, configs{"topic.policy.max.retention.ms": "1000", "log.retention.ms": "1000"})
-	compacted := configs{"cleanup.policy": "compact"}
+	compacted := configs{"cleanup.policy": "compact", "min.compaction.lag.ms": "2592000000", "delete.retention.ms": "2592000000"}
 	filler, err := cli.CreateAndFill(t.Context(), f.target, "profiles", 1, -1, compacted)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := f.ownConfigs("profiles")["cleanup.policy"]; got != "compact" || len(filler.Warnings()) != 1 {
-		t.Errorf("filled with cleanup.policy=%s, and the warnings %q", got, filler.Warnings())
+	filling := f.ownConfigs("profiles")
+	for name, want := range compacted {
+		if filling[name] != want {
+			t.Errorf("filled with %s=%s, want %s", name, filling[name], want)
+		}
+	}
+	if len(filler.Warnings()) != 1 {
+		t.Errorf("warnings: %q", filler.Warnings())
 	}
 	if err := filler.Close(t.Context()); err != nil {
 		t.Fatal(err)

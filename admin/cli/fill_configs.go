@@ -137,10 +137,13 @@ func planFill(ctx context.Context, c topicCreator, original map[string]string) (
 	return p, nil
 }
 
+// removalConfigs determine which records retention and compaction may remove.
+var removalConfigs = []string{cleanupPolicyKey, "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms"}
+
 // useFinalRetention is for a cluster whose policy forbids unlimited retention. The final configs remove only the records that they would
 // remove afterwards. The limit itself would not do: it could delete the old records of a compacted topic.
 func (p *fillPlan) useFinalRetention(topic string) {
-	for _, name := range []string{cleanupPolicyKey, "retention.ms", "retention.bytes"} {
+	for _, name := range removalConfigs {
 		delete(p.initial, name)
 		if value, set := p.final[name]; set {
 			p.initial[name] = value
