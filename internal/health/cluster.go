@@ -303,9 +303,9 @@ type Link struct {
 	Expiring int `json:"expiring,omitempty"`
 	// FirstCopy is set if Lag is that of a first copy, which makes progress.
 	FirstCopy bool `json:"first_copy,omitempty"`
-	// AccessCommands end the wait of the topics that the source would expose. They are among the Problems, as are ConflictingGroups.
+	// AccessCommands end the wait of the topics that the source would expose. Each is one of the Problems, as is their heading.
 	AccessCommands []string `json:"access_commands,omitempty"`
-	// ConflictingGroups have committed in the cluster to which the link copies their offsets.
+	// ConflictingGroups have committed in the cluster to which the link copies their offsets. Together they are one of the Problems.
 	ConflictingGroups []string `json:"conflicting_groups,omitempty"`
 	// GoingBack is set while the cluster rejects writes because of `link back`.
 	GoingBack bool `json:"going_back,omitempty"`

@@ -253,7 +253,7 @@ func (fs *findings) checkLag(n *NodeStatus) {
 		for _, group := range l.ConflictingGroups {
 			fs.add(linkGroupConflict, Object{Kind: KindGroup, Name: group}, "link %s does not copy its offsets", l.Name)
 		}
-		hasOtherProblems := l.Problems > 0 && len(l.AccessCommands)+len(l.ConflictingGroups) == 0
+		hasOtherProblems := l.Problems > min(len(l.ConflictingGroups), 1)+min(len(l.AccessCommands), 1)+len(l.AccessCommands)
 		if l.GoingBack {
 			fs.add(linkGoingBack, Object{Kind: KindLink, Name: l.Name}, "records and offset commits are rejected")
 		} else if l.LateWrites {

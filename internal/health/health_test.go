@@ -193,6 +193,14 @@ func TestLinkFindings(t *testing.T) {
 	}
 }
 
+func TestConflictingGroupHidesNoOtherProblemOfItsLink(t *testing.T) {
+	c := healthyCluster()
+	c.Nodes[0].Links = []Link{{Problems: 2, ConflictingGroups: []string{"nightly"}}}
+	if findings := Evaluate(c, Options{}).Findings; len(findings) != 2 {
+		t.Errorf("%+v", findings)
+	}
+}
+
 func TestLostQuorumCountsVoters(t *testing.T) {
 	c := healthyCluster()
 	c.Controller = NoNode

@@ -199,7 +199,7 @@ func (a *access) readersOf(acls []security.ACL, enforced bool) (r readers) {
 		case acl.Operation != kmsg.ACLOperationRead && acl.Operation != kmsg.ACLOperationAll:
 		case acl.Permission == kmsg.ACLPermissionTypeDeny:
 			r.denies = append(r.denies, acl)
-		default:
+		case acl.Principal != a.linkUser:
 			r.allows = append(r.allows, acl)
 		}
 	}

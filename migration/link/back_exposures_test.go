@@ -41,6 +41,7 @@ func TestExposures(t *testing.T) {
 		{here: "allow a * read *, deny * 10.0.0.1 read hr-", there: "allow a * read *", want: 1},
 		{here: "allow b * read *, deny a * read hr-", there: "allow b * read *"},
 		{here: "allow a * read *, deny a * read hr-pay", there: "allow a * read *, deny a * read hr-"},
+		{here: "allow link * read *, deny * * read hr-", there: "allow link * read *"},
 		{here: "allow a * write hr-pay", there: "", allowsByDefault: true, want: 1},
 		{here: "", there: "allow a * read hr-pay", allowsByDefault: true},
 	} {

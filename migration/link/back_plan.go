@@ -25,7 +25,7 @@ type backPlan struct {
 	partial   bool
 	omitted   error         // why a partial plan lacks something of the source
 	duration  time.Duration // of the planning
-	counting  bool          // see positionResponse
+	counting  bool          // see copyback.Positions
 	local     *localCluster
 	brokers   []kmsg.MetadataResponseBroker // of the source
 	topics    []*backTopic

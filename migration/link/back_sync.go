@@ -45,8 +45,10 @@ func (s *backSync) run(ctx context.Context, l *controller.Link) (found, _ error)
 	}
 	b := &backRun{source: s.source}
 	b.load(l)
-	if !b.isCopying() {
+	if !b.isCopying() || !s.copies("acls") { // otherwise prepareSource records the same
 		s.observeSource(ctx)
+	}
+	if !b.isCopying() {
 		if b.record.Copying != "" {
 			return fmt.Errorf("this cluster was restored from a backup, and no longer copies to the source: run `streambus link back %s` with --copy or --cancel", l.Name), nil
 		}

@@ -37,6 +37,21 @@ func TestReadableLinkKeepsTheCommitsOfLocalConsumers(t *testing.T) {
 	mirror.awaitDescribed("ConflictingGroups:[]")
 }
 
+func TestCommitAtAStandbyStaysUntilItsGroupIsDeleted(t *testing.T) {
+	t.Parallel()
+	source, standby := startMigration(t)
+	source.produce(source.local, "a=1 b=2")
+	source.commit("readers", 1)
+	standby.awaitOffset("readers", 1)
+	standby.commit("readers", 0)
+	source.commit("readers", 2)
+	standby.awaitDescribed("ConflictingGroups:[readers]")
+	_, err := standby.admin.DeleteGroup(t.Context(), "readers")
+	must(t, err)
+	standby.switchover()
+	standby.awaitOffset("readers", 2)
+}
+
 func TestReadableLinkKeepsTheStartOffsetOfALocalShareGroup(t *testing.T) {
 	t.Parallel()
 	source, mirror := startSource(t), startCluster(t, 1)
