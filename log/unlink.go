@@ -47,6 +47,7 @@ type unlinker struct {
 	uncounted bool             // dead is incomplete
 
 	logsDeletedAt, purgedUpTo time.Time // see staleBefore
+	awaitsSpareSince          time.Time // see mayEndActive
 
 	foundTails     bool
 	swept          time.Time
@@ -139,13 +140,27 @@ func (u *unlinker) dropStale(now time.Time) error {
 	e, staleBefore := u.e, u.staleBefore(now)
 	err := errors.Join(u.findTails(), e.files.removeSpares(staleBefore))
 	active := e.files.lookup(position(e.write.publishedEnd.Load()).File())
-	if active != nil && active.staleEnd > 0 && !active.staleSince.After(staleBefore) {
+	if active != nil && active.staleEnd > 0 && !active.staleSince.After(staleBefore) && u.mayEndActive(now) {
 		if e.maintenance.idleTime() > 0 { // or else the next file would be a spare too, which takes another seal, and so on for ever
 			err = errors.Join(err, e.files.removeSpares(now))
 		}
 		err = errors.Join(err, e.sealActive())
 	}
 	return errors.Join(err, u.trimTails(staleBefore))
+}
+
+// mayEndActive lets a seal that only removes deleted bytes wait for the zeroer, for at most the delay of one step.
+func (u *unlinker) mayEndActive(now time.Time) bool {
+	if u.e.zeroer.isCatchingUp(now) {
+		if u.awaitsSpareSince.IsZero() {
+			u.awaitsSpareSince = now
+		}
+		if now.Sub(u.awaitsSpareSince) < u.e.opts.logPurgeDelay() {
+			return false
+		}
+	}
+	u.awaitsSpareSince = time.Time{}
+	return true
 }
 
 // close trims all tails, because an earlier release would keep them. The engine's goroutines have ended.
@@ -170,7 +185,7 @@ func (u *unlinker) close() {
 func (u *unlinker) sweep(now time.Time) (err error) {
 	active := position(u.e.write.publishedEnd.Load()).File()
 	logs := u.e.seal.deletionsIn(active)
-	if logs >= maxUnsealedDeletions || (logs > 0 && u.newest == active && now.Sub(u.oldest) >= u.e.opts.logPurgeDelay()) {
+	if logs >= maxUnsealedDeletions || (logs > 0 && u.newest == active && now.Sub(u.oldest) >= u.e.opts.logPurgeDelay() && u.mayEndActive(now)) {
 		return u.e.sealActive()
 	}
 	if now.Sub(u.swept) < u.sweepInterval() {

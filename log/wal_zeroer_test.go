@@ -21,6 +21,7 @@ type slowSyncs struct {
 	l       *Log
 	zeroed  atomic.Int64 // attempts
 	failure atomic.Bool  // of the spares' syncs
+	zeroing atomic.Int64 // their duration
 }
 
 func newSlowSyncs(t *testing.T, took time.Duration, recycleBytes int64) *slowSyncs {
@@ -37,6 +38,7 @@ func newSlowSyncs(t *testing.T, took time.Duration, recycleBytes int64) *slowSyn
 			time.Sleep(took)
 		} else if strings.HasSuffix(name, spareSuffix) {
 			s.zeroed.Add(1)
+			time.Sleep(time.Duration(s.zeroing.Load()))
 			if s.failure.Load() {
 				return syscall.EIO
 			}
@@ -108,6 +110,58 @@ func TestZerosAreBoundedIfFilesEndEarly(t *testing.T) {
 		}
 		if n := s.zeroed.Load(); n != 4 {
 			t.Errorf("%d files were zeroed for a tenth of a file of records, want 4", n)
+		}
+	})
+}
+
+func TestDeletionsOfOtherLogsDoNotMakeProducersWaitForTheJournal(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
+		const took = 50 * time.Millisecond
+		s := newSlowSyncs(t, took, 0)
+		s.zeroing.Store(int64(5 * time.Second))
+		s.produce(t, 6*zeroerWindow, 10, 0)
+		syncs, allocating := 0, 0
+		for i := range 6 {
+			other := mustLog(t, s.e, topic(2, int32(i)))
+			mustAppend(t, other, spec{size: 20, text: "secret"})
+			must(t, s.e.DeleteLogs(other.id))
+			for range time.Duration(1+i%3) * maxLogPurgeDelay / took {
+				s.produce(t, 1, 10, 0)
+				syncs++
+				if s.e.zeroer.writerAllocates() {
+					allocating++
+				}
+			}
+		}
+		if allocating > syncs/100 {
+			t.Errorf("%d of %d syncs were of new blocks", allocating, syncs)
+		}
+		s.produce(t, int(4*maxLogPurgeDelay/took), 10, 0)
+		if onDisk(s.world, "secret") {
+			t.Error("the deleted records are still on the disk")
+		}
+	})
+}
+
+func TestAFileWithStaleBytesEndsWhenTheNextIsZeroed(t *testing.T) {
+	testwait.Bubble(t, func(t *testing.T) {
+		s := newSlowSyncs(t, 50*time.Millisecond, 0)
+		s.zeroing.Store(int64(5 * time.Second))
+		s.produce(t, 6*zeroerWindow, 10, 0)
+		stale := s.e.write.lastFile.Load()
+		u := &s.e.unlink
+		u.running.Lock()
+		u.logsDeletedAt = time.Now()
+		u.purgedUpTo = u.logsDeletedAt
+		u.running.Unlock()
+		for range 4 * zeroerWindow {
+			s.produce(t, 1, 10, 0)
+			if s.e.zeroer.writerAllocates() {
+				t.Fatal("the writer has no spare")
+			}
+		}
+		if s.e.write.lastFile.Load() == stale {
+			t.Error("the file has not ended")
 		}
 	})
 }
