@@ -133,7 +133,7 @@ func (u *unlinker) staleBefore(now time.Time) time.Time {
 		u.purgedUpTo = u.logsDeletedAt
 		if u.e.seal.logsDeleted.Swap(false) {
 			u.logsDeletedAt = now
-			u.e.zeroer.refill()
+			u.e.files.spares.purged.Store(true)
 		}
 	}
 	if swept := now.Add(-u.sweepInterval()); swept.After(u.purgedUpTo) {

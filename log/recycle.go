@@ -5,9 +5,11 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
@@ -54,6 +56,10 @@ type spares struct {
 	renamed []spare // may not be reused yet, because the rename is not durable
 	tails   map[uint32]tail
 	noSpace bool // the disk has too little free space for spares
+
+	// These need no lock.
+	neededAt monotime.Atomic // when producers last needed a spare that the zeroer could provide
+	purged   atomic.Bool     // the deletion of a log discards the spares; the zeroer resets it
 }
 
 // retire removes a file from the table, and either keeps it as a spare or unlinks it. It is kept only if all of the

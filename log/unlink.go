@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/concurrency/fifolock"
+	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
@@ -151,7 +152,8 @@ func (u *unlinker) dropStale(now time.Time) error {
 
 // mayEndActive lets a seal that only removes deleted bytes wait for the zeroer, for at most the delay of one step.
 func (u *unlinker) mayEndActive(now time.Time) bool {
-	if u.e.zeroer.isCatchingUp(now) {
+	neededAt := u.e.files.spares.neededAt.Load()
+	if neededAt != 0 && monotime.Of(now).Sub(neededAt) < u.e.opts.logPurgeDelay() && !u.e.files.hasFullSpare() {
 		if u.awaitsSpareSince.IsZero() {
 			u.awaitsSpareSince = now
 		}

@@ -36,8 +36,6 @@ type zeroer struct {
 	e      *Engine
 	wanted chan struct{}
 	credit atomic.Int64 // bytes of zeros that may be written
-	// neededAt is when producers last needed a spare that could be provided.
-	neededAt monotime.Atomic
 
 	// Used by the goroutine that syncs.
 	appended    int64 // counters.appendedBytes at the previous sync
@@ -49,16 +47,7 @@ type zeroer struct {
 func (z *zeroer) init(e *Engine) {
 	z.e = e
 	z.wanted = make(chan struct{}, 1)
-	z.refill()
-}
-
-// refill restores the credit. The deletion of a log discards the spares, and quiet producers would take minutes to earn new ones.
-func (z *zeroer) refill() { z.credit.Store(z.maxCredit()) }
-
-// isCatchingUp reports whether producers would wait for the journal if the active file ended now, but not a little later.
-func (z *zeroer) isCatchingUp(now time.Time) bool {
-	at := z.neededAt.Load()
-	return at != 0 && monotime.Of(now).Sub(at) < z.e.opts.logPurgeDelay() && !z.e.files.hasFullSpare()
+	z.credit.Store(z.maxCredit())
 }
 
 // maxCredit is enough to replace the active file, for the next one, and for two that end early.
@@ -99,9 +88,12 @@ func (z *zeroer) run() {
 			return
 		case <-z.wanted:
 		}
+		if e.files.spares.purged.Swap(false) { // quiet producers would take minutes to earn new ones
+			z.credit.Store(z.maxCredit())
+		}
 		ready := e.files.hasFullSpare()
 		if ready || (z.affordable() && z.allowed()) {
-			z.neededAt.Store(monotime.Of(e.env.Clock.Now()))
+			e.files.spares.neededAt.Store(monotime.Of(e.env.Clock.Now()))
 			ready = ready || z.addSpare()
 		}
 		if ready && z.writerAllocates() {
