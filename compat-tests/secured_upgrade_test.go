@@ -78,7 +78,7 @@ func startRoles(t *testing.T, nodes []*broker) {
 	}
 }
 
-// TestSecuredClusterUpgradesUnderLoad follows docs/upgrading/0.3.0.md from the last release whose cluster listener trusted unauthenticated nodes.
+// TestSecuredClusterUpgradesUnderLoad follows the changelog's steps for 0.3.0 from the last release whose cluster listener trusted unauthenticated nodes.
 func TestSecuredClusterUpgradesUnderLoad(t *testing.T) {
 	t.Parallel()
 	notKafka(t)

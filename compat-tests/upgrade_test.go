@@ -26,7 +26,7 @@ type earlierRelease struct {
 	refusal      string // in its log when it exits at an event of a higher level
 }
 
-// releases has the oldest first. docs/upgrading.md has the same list.
+// releases has the oldest first. CHANGELOG.md has the same list.
 var releases = []earlierRelease{
 	{"0.1.0", "f43de9e", 0, "this program is too old for it"},
 	{"0.2.0", "8e9ee6e", 3, "this program is too old for it"},

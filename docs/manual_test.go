@@ -47,10 +47,10 @@ func glob(t *testing.T, patterns ...string) (paths []string) {
 	return paths
 }
 
-// pages are the manual: README.md, every page in docs/, and the upgrade notes of each release.
+// pages are the manual: README.md, every page in docs/, and the changelog.
 func pages(t *testing.T) []string {
 	t.Helper()
-	return glob(t, "*.md", "upgrading/*.md", "../README.md")
+	return glob(t, "*.md", "../README.md", "../CHANGELOG.md")
 }
 
 func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
@@ -74,12 +74,6 @@ func TestIndexListsEveryPage(t *testing.T) {
 	for _, page := range glob(t, "*.md") {
 		if page != "README.md" && !strings.Contains(index, "]("+page+") | ") {
 			t.Errorf("docs/README.md has no table row for %s", page)
-		}
-	}
-	releases := read(t, "upgrading.md")
-	for _, page := range glob(t, "upgrading/*.md") {
-		if !strings.Contains(releases, "]("+page+") |") {
-			t.Errorf("docs/upgrading.md has no table row for %s", page)
 		}
 	}
 }
@@ -144,7 +138,7 @@ func TestLinksAndAnchorsResolve(t *testing.T) {
 var packageReadme = regexp.MustCompile(`\]\((?:\.\./)+([a-z][^)#]*)/README\.md`)
 
 func TestUserPagesNeedNoPackageReadme(t *testing.T) {
-	for _, page := range glob(t, "*.md", "upgrading/*.md") {
+	for _, page := range glob(t, "*.md") {
 		if page == "README.md" || slices.Contains(codeGuides, page) {
 			continue
 		}

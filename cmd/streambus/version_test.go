@@ -68,9 +68,7 @@ func TestEverythingHasOneReleaseName(t *testing.T) {
 		t.Errorf("--version prints %q", out)
 	}
 	expectInFile(t, "deploy/helm/streambus/Chart.yaml", "\nversion: "+release+"\n", "\nappVersion: "+release+"\n")
-	expectInFile(t, "docs/upgrading.md", "\n| "+release+" | this release |")
-	number, _, _ := strings.Cut(release, "-")
-	expectInFile(t, "docs/upgrading/"+number+".md", "# Upgrading to "+release+"\n")
+	expectInFile(t, "CHANGELOG.md", "\n| "+release+" | this release |", "\n## "+release+"\n")
 	expectInFile(t, ".goreleaser.yaml", `mustReadFile "cmd/streambus/VERSION"`, "grep -Fx {{ .Version }} cmd/streambus/VERSION", "-X main.commit=")
 
 	packaged := strings.ReplaceAll(release, "-", "~")
@@ -95,9 +93,9 @@ func TestEverythingHasOneReleaseName(t *testing.T) {
 }
 
 func TestEveryEarlierReleaseIsChecked(t *testing.T) {
-	rows := regexp.MustCompile(`(?m)^\| (\d[\w.]+) \| ([0-9a-f]{7,}) \|`).FindAllStringSubmatch(expectInFile(t, "docs/upgrading.md"), -1)
+	rows := regexp.MustCompile(`(?m)^\| (\d[\w.]+) \| ([0-9a-f]{7,}) \|`).FindAllStringSubmatch(expectInFile(t, "CHANGELOG.md"), -1)
 	if len(rows) == 0 {
-		t.Fatal("docs/upgrading.md lists no earlier release")
+		t.Fatal("CHANGELOG.md lists no earlier release")
 	}
 	for _, row := range rows {
 		expectInFile(t, "compat-tests/upgrade_test.go", fmt.Sprintf("{%q, %q,", row[1], row[2]))

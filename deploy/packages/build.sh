@@ -28,7 +28,7 @@ package="$(cd "$6" && pwd)/streambus_${VERSION}_$ARCH.$format"
 cd "$(dirname "$0")"
 gzip -9n <streambus.1 >"$STAGE/streambus.1.gz"
 date=$(date -uR -d "@$SOURCE_DATE_EPOCH" 2>/dev/null || date -uR -r "$SOURCE_DATE_EPOCH") # GNU, then BSD
-printf 'streambus (%s) unstable; urgency=medium\n\n  * See docs/upgrading.md in the source.\n\n -- %s  %s\n' "$VERSION" "$MAINTAINER" "$date" |
+printf 'streambus (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md in the source.\n\n -- %s  %s\n' "$VERSION" "$MAINTAINER" "$date" |
   gzip -9n >"$STAGE/changelog.gz"
 
 export VERSION ARCH MAINTAINER SOURCE_DATE_EPOCH STAGE

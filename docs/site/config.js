@@ -16,7 +16,7 @@ const miniSearch = {
     tokenize: (text) => text.match(/[\p{L}\p{N}]+(?:[._][\p{L}\p{N}]+)*/gu) ?? [],
     combineWith: 'AND',
     fuzzy: 0.1,
-    boostDocument: (id) => (/\/(source|upgrading)\//.test(id) ? 0.3 : 1),
+    boostDocument: (id) => (/\/source\//.test(id) ? 0.3 : 1),
   },
 }
 
@@ -53,7 +53,7 @@ export default {
       { text: 'Contents', link: '/contents' },
       { text: 'Commands', link: '/cli' },
       { text: 'Configuration', link: '/configuration' },
-      { text: fs.readFileSync('cmd/streambus/VERSION', 'utf8').trim(), link: '/upgrading' },
+      { text: fs.readFileSync('cmd/streambus/VERSION', 'utf8').trim(), link: '/source/CHANGELOG' },
     ],
     sidebar: sidebar(),
     outline: [2, 3],
