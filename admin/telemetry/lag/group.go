@@ -205,7 +205,7 @@ func (g *Group) decide(worst condition, stalledAt monotime.Instant) diagnosis.St
 		return g.trend()
 	case worst != current:
 		return conditionStates[worst]
-	case len(g.Topics) == 0 && len(g.Missing) > 0:
+	case len(g.Topics) == 0 && (len(g.Missing) > 0 || !g.Stable): // a subscription counts only from the end of its first rebalance
 		return diagnosis.Unknown
 	}
 	for i := range g.Topics {

@@ -277,3 +277,21 @@ func TestPartitionsWithoutOffsetsAreLimitedByMemory(t *testing.T) {
 	w.shows("unknown: its coordinator has too many partitions")
 	w.lags("g", 2, step)
 }
+
+func TestCommitBeyondTheLogEndIsUnknown(t *testing.T) {
+	w, g, orders := running(t)
+	w.run(20*time.Minute, func() { w.commit(g, "orders", 1000, orders[1].end) })
+	w.shows(`unknown: the committed offset is beyond the log end in 1 partition \| orders:0 at offset 1000, client "app" on host$`)
+	w.run(step, func() { w.commit(g, "orders", orders[0].end, orders[1].end) })
+	w.shows("current$")
+}
+
+func TestUnfinishedFirstRebalanceIsUnknown(t *testing.T) {
+	w := newWorld(t)
+	g := w.group("g")
+	g.join("orders")
+	g.Stable = false
+	w.logs["orders"][0].rate = 1
+	w.run(20 * time.Minute)
+	w.shows("unknown$")
+}

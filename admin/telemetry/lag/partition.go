@@ -221,6 +221,8 @@ func (p *Partition) classify(now monotime.Instant, l *Log, tolerance time.Durati
 	switch {
 	case !p.Known() || p.Unconfirmed || (!l.Described && (p.waitingSince != 0 || unplaced)):
 		return unknown
+	case p.Committed > p.End: // it does not say which records the group has read
+		return unknown
 	case p.search == partition.SearchPending && (late || p.predates()): // there may be only markers and aborted records
 		return unknown
 	case (stalled && p.Fetch > p.next) || (!stalled && unplaced && p.Fetch >= p.next):

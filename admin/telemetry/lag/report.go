@@ -16,6 +16,7 @@ type tally struct {
 	unread, deleted                          int64
 	waiting, uncommitted, unassigned, silent int // partitions
 	pending                                  int // partitions whose first unread record has not been found
+	beyond                                   int // partitions whose committed offset is beyond the log end
 	oldest                                   *Partition
 
 	lag       int64
@@ -129,6 +130,8 @@ func (sum *tally) add(e entry) {
 		return
 	case e.Committed < 0:
 		sum.uncommitted++
+	case e.Committed > e.End:
+		sum.beyond++
 	case e.search == partition.SearchPending && e.waitingSince != 0:
 		sum.pending++
 	}
@@ -167,6 +170,9 @@ func (g *Group) summarize(d *diagnosis.Diagnosis, sum *tally, complete bool) {
 	}
 	if sum.uncommitted > 0 {
 		d.Note("nothing is committed in %s", count(sum.uncommitted, "partition"))
+	}
+	if sum.beyond > 0 {
+		d.Note("the committed offset is beyond the log end in %s", count(sum.beyond, "partition"))
 	}
 	if sum.unassigned > 0 && len(g.Members) > 0 {
 		d.Note("no member is assigned to %s", count(sum.unassigned, "partition"))
