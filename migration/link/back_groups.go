@@ -126,7 +126,7 @@ func (p *backPlan) noteLeftOffsets() {
 	}
 }
 
-// checkRenewalACLs objects to a return unless the link may delete the groups that it must renew.
+// checkRenewalACLs objects to a return unless the link may delete the groups that it must renew, and restore all their offsets.
 func (b *backRun) checkRenewalACLs(ctx context.Context, p *backPlan) error {
 	req := &kmsg.DescribeGroupsRequest{IncludeAuthorizedOperations: true}
 	for _, g := range p.groups {
@@ -145,6 +145,45 @@ func (b *backRun) checkRenewalACLs(ctx context.Context, p *backPlan) error {
 		return lacks(g.AuthorizedOperations, kmsg.ACLOperationDelete)
 	}) {
 		p.beforeReturn.object(wrapError("the source would expire the returned offsets early", b.denied("Delete", "--group '*'")))
+	}
+	return b.checkKeptOffsets(ctx, p)
+}
+
+// checkKeptOffsets concerns the topics that have stayed at the source. Deleting a group deletes its offsets in those too. OffsetFetch silently
+// omits the topics that the link may not describe, and a commit needs Read.
+func (b *backRun) checkKeptOffsets(ctx context.Context, p *backPlan) error {
+	const reason = "a return recreates groups at the source, and must restore their offsets in the topics that have stayed there"
+	hidden, err := b.hiddenTopics(ctx, filter{})
+	if err != nil {
+		p.note("warning: groups lose their offsets in any topic of the source that the link may not describe, which cannot be checked: %s", summary(lines(err)))
+	}
+	if len(hidden) > 0 {
+		p.beforeReturn.object(wrapError(fmt.Sprintf("%s (%s)", reason, listOf(hidden)), b.denied("Describe", "--topic '*'")))
+	}
+	var stayed []string
+	for _, g := range p.groups {
+		for _, o := range g.there {
+			if p.aging[g.name] && p.byName[o.Topic] == nil {
+				stayed = append(stayed, o.Topic)
+			}
+		}
+	}
+	if len(stayed) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	req.IncludeTopicAuthorizedOperations = true
+	for _, name := range sortedSet(stayed) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	m, err := req.RequestWith(ctx, b.source)
+	if err != nil {
+		return err
+	}
+	for _, t := range m.Topics {
+		if lacks(t.AuthorizedOperations, kmsg.ACLOperationRead) {
+			p.beforeReturn.object(wrapError(reason, b.denied("Read", "--topic "+textOf(t.Topic))))
+		}
 	}
 	return nil
 }

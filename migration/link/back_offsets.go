@@ -31,6 +31,8 @@ type groupRecord struct {
 	Offsets map[string]writtenOffset `json:"offsets"` // by topicPartition.String
 	// Kept has the source's offsets that the return does not set, while renew deletes their group.
 	Kept []offset `json:"kept,omitempty"`
+	// MovedHere is set once the link has copied a commit that the group has made in this cluster since the switch.
+	MovedHere bool `json:"moved_here,omitempty"`
 }
 
 type writtenOffset struct {
@@ -158,14 +160,14 @@ func (b *backRun) planOwners(ctx context.Context, p *backPlan) error {
 }
 
 // translate sets g.wanted, as far as the partitions' leaders have translated the offsets, and adds it to the record. It reports in which
-// clusters consumers have committed since the record was stored.
+// clusters consumers have committed since the switch.
 func (g *backGroup) translate(p *backPlan, local []offset) (movedThere, movedHere bool) {
 	there := byPartition(g.there)
 	for _, o := range local {
 		before := g.record.Offsets[o.String()]
 		current, exists := there[o.topicPartition]
 		movedThere = movedThere || (exists && !slices.Contains(before.There, current.Offset))
-		movedHere = movedHere || len(before.There) == 0 || before.Local != o.Offset
+		g.record.MovedHere = g.record.MovedHere || len(before.There) == 0 || before.Local != o.Offset
 		part := p.partition(o.topicPartition)
 		if part.positions == nil || !part.listed {
 			continue
@@ -183,7 +185,7 @@ func (g *backGroup) translate(p *backPlan, local []offset) (movedThere, movedHer
 		g.record.Offsets[o.String()] = next
 		g.wanted = append(g.wanted, o)
 	}
-	return movedThere, movedHere
+	return movedThere, g.record.MovedHere
 }
 
 func byPartition(offsets []offset) map[topicPartition]offset {

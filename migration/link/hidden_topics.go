@@ -18,7 +18,7 @@ func (s *source) checkHiddenTopics(ctx context.Context, f *findings) error {
 	if !s.standby || s.opened.Paired {
 		return nil
 	}
-	hidden, err := s.hiddenTopics(ctx)
+	hidden, err := s.hiddenTopics(ctx, s.topics)
 	if err != nil {
 		f.note("cannot check that the link's user sees all topics of the source: %s", summary(lines(err)))
 	}
@@ -30,7 +30,7 @@ func (s *source) checkHiddenTopics(ctx context.Context, f *findings) error {
 }
 
 // hiddenTopics uses DescribeLogDirs, which needs only Describe on the cluster.
-func (s *source) hiddenTopics(ctx context.Context) (hidden []string, err error) {
+func (s *source) hiddenTopics(ctx context.Context, among filter) (hidden []string, err error) {
 	logs, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (s *source) hiddenTopics(ctx context.Context) (hidden []string, err error) 
 	missing := map[string]bool{}
 	for _, dir := range logs.Dirs {
 		for _, t := range dir.Topics {
-			if _, copied := image.Topic(t.Topic); !copied && s.topics.selects(t.Topic) && !kafkaproto.InternalTopic(t.Topic) {
+			if _, copied := image.Topic(t.Topic); !copied && among.selects(t.Topic) && !kafkaproto.InternalTopic(t.Topic) {
 				missing[t.Topic] = true
 			}
 		}

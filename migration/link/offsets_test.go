@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -96,6 +97,45 @@ func TestCopyKeepsTheCommitsOfConsumersAtTheSource(t *testing.T) {
 	for group, at := range map[string]int64{"early": 5, "nightly": 6, "both": 4, "rewound": 1} {
 		source.awaitOffset(group, at)
 	}
+}
+
+func TestReturnObjectsToACommitAtTheSourceAfterACopiedOne(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	source.produce(source.local, numbered(0, 10))
+	source.commit("both", 3)
+	c, _ := startSwitched(source, embedded.Options{})
+	c.commit("both", 8)
+	c.startCopying()
+	source.awaitOffset("both", 8)
+	source.commit("both", 4)
+	c.objectsToBack("does not overwrite the offsets of both, which")
+}
+
+func TestReturnRecreatesNoGroupWhoseOffsetsItCannotRestore(t *testing.T) {
+	t.Parallel()
+	source := startWith(t, embedded.Options{Config: map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
+	}})
+	source.createTopics(topic, "stayed")
+	heartbeat := source.joinAlone()
+	send[kmsg.Response](source, &kmsg.LeaveGroupRequest{Group: "readers", MemberID: heartbeat.MemberID})
+	offsets := offsetAt(0)
+	offsets.AddOffset("stayed", 0, 7, -1)
+	must(t, source.admin.CommitAllOffsets(t.Context(), "readers", offsets))
+	c := startCluster(t, 1)
+	c.linkTo(source, cli.LinkSettings{ExcludeTopics: "stayed", Skip: []string{"acls"}})
+	c.switchover()
+
+	source.addACL(allowRead("resident", "stayed")) // which ends the default for the link's user
+	c.objectsToBack("--operation Describe --topic '*'")
+	source.addACL(allowRead("ANONYMOUS", "stayed").Operations(kadm.OpWrite))
+	c.objectsToBack("--operation Read --topic stayed")
+	c.produce(c.local, "accepted=1")
+	source.addACL(allowRead("ANONYMOUS", "stayed"))
+	c.back(cli.LinkRequest{})
+	stored, err := source.admin.FetchOffsets(t.Context(), "readers")
+	must(t, errors.Join(err, equal(stored["stayed"][0].At, 7)))
 }
 
 // The offsets of a classic group that has had members expire by the time at which the last one left.
