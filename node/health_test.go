@@ -291,6 +291,10 @@ func TestHealthRespectsACLs(t *testing.T) {
 		}
 
 		admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["describe"]}`)
+		described, _ := cli.DescribeGroups(t.Context(), bob.target, cli.DescribeGroupsOptions{Groups: []string{"billing"}, View: cli.GroupOffsets})
+		if len(described) != 1 || !slices.ContainsFunc(described[0].Partitions, func(p cli.GroupPartition) bool { return p.Topic == "orders" && p.Lag != nil }) {
+			t.Errorf("the hidden topic of a member hides the lag of the other: %+v", described)
+		}
 		for tag, want := range map[uint32]error{kafkaproto.TagUnreadFrom: nil, kafkaproto.TagBacklog: kerr.ClusterAuthorizationFailed} {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
 			p.Timestamp = -1

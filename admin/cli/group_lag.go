@@ -112,6 +112,16 @@ func endOffsets(ctx context.Context, admin *kadm.Client, topics []string) (kadm.
 	}
 	details, _ := admin.ListTopicsWithInternal(ctx, topics...) // first, because a silent leader uses up ctx; ListEndOffsets reports the error
 	ends, err := admin.ListEndOffsets(ctx, topics...)
+	if _, denied := errors.AsType[*kadm.AuthError](err); denied && len(topics) > 1 { // kadm fails for all topics if one is hidden
+		all := kadm.ListedOffsets{}
+		var first error
+		for half := range slices.Chunk(topics, (len(topics)+1)/2) {
+			ends, err := endOffsets(ctx, admin, half)
+			maps.Copy(all, ends)
+			first = cmp.Or(first, err)
+		}
+		return all, first
+	}
 	if err == nil || ends == nil {
 		return ends, err
 	}
