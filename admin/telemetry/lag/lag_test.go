@@ -102,6 +102,16 @@ func TestMissingTopicIsNamed(t *testing.T) {
 	}
 }
 
+func TestAReportNamesAllTopicsThatTheCallerMustAuthorize(t *testing.T) {
+	g := &Group{}
+	for i := range 2 * diagnosis.MaxListed {
+		g.Missing = append(g.Missing, fmt.Sprint("missing-", i))
+	}
+	if r := g.Report(&diagnosis.Request{}); len(r.Topics) != len(g.Missing) || len(r.Diagnosis.MissingTopics) != diagnosis.MaxListed {
+		t.Errorf("%d topics, of which %d are listed", len(r.Topics), len(r.Diagnosis.MissingTopics))
+	}
+}
+
 func TestTrendAndWaitOfASlowConsumer(t *testing.T) {
 	w, g, orders := running(t)
 	orders[0].rate, orders[1].rate = 10, 0

@@ -45,8 +45,11 @@ func (g *Group) Report(req *diagnosis.Request) diagnosis.Report {
 	}
 	g.summarize(d, &sum, len(r.Topics) == len(g.Topics))
 	for _, name := range g.Missing {
-		if !req.Hidden[name] && len(d.MissingTopics) < diagnosis.MaxListed {
-			r.Topics = append(r.Topics, name)
+		if req.Hidden[name] {
+			continue
+		}
+		r.Topics = append(r.Topics, name) // also if it is not listed: it would be, once the caller has hidden the others
+		if len(d.MissingTopics) < diagnosis.MaxListed {
 			d.MissingTopics = append(d.MissingTopics, name)
 		}
 	}
