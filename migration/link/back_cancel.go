@@ -2,7 +2,9 @@ package link
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -10,7 +12,7 @@ import (
 	"github.com/streambus/streambus/migration/link/wire"
 )
 
-// cancel serves `link back --cancel`. It needs the source only to restore its configs.
+// cancel serves `link back --cancel`. It needs the source only to restore its configs and offsets.
 func (b *backRun) cancel(ctx context.Context, r *request) (any, error) {
 	notes := []string{"this cluster accepts writes, and does not copy them to the source"}
 	if b.record.Done {
@@ -23,14 +25,50 @@ func (b *backRun) cancel(ctx context.Context, r *request) (any, error) {
 	if r.DryRun || !hasBegun {
 		return commandResponse(r, notes...), nil
 	}
+	interrupted := b.isInterrupted()
 	err := b.stop(ctx)
+	var offsetsErr error
+	if err == nil && interrupted {
+		offsetsErr = b.restoreOffsets(ctx)
+	}
 	if err == nil && len(b.record.Relaxed) > 0 {
 		err = wrapError("this cluster accepts writes, but the source's topic configs are not restored: repeat the command", b.restoreConfigs(ctx))
 		if err == nil {
 			err = b.update(ctx, b.forgetConfigs)
 		}
 	}
-	return commandResponse(r, append(notes, "the source keeps the records that were copied, and another `link back`, with or without --copy, continues after them")...), err
+	notes = append(notes, "the source keeps the records that were copied, and another `link back`, with or without --copy, continues after them")
+	return commandResponse(r, append(notes, b.notes...)...), errors.Join(offsetsErr, err)
+}
+
+// isInterrupted reports whether a return may have begun to set offsets, and has not finished.
+func (b *backRun) isInterrupted() bool { return isGoingBack(&b.link) && !b.record.Done }
+
+// restoreOffsets commits the offsets of topics that have stayed at the source, if a return has deleted their group there and was
+// interrupted before it could commit them again (renew).
+func (b *backRun) restoreOffsets(ctx context.Context) error {
+	const remedy = "`link back` restores them"
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	local, localErr := b.readLocal(ctx, true)
+	names := slices.Sorted(maps.Keys(local.consumers))
+	entries, _, err := b.readGroupEntries(ctx, names)
+	if unchecked := errors.Join(localErr, err); unchecked != nil {
+		b.note("warning: if the return has deleted groups at the source, they may lack offsets of topics that stayed there (%s): %s", summary(lines(unchecked)), remedy)
+	}
+	var errs []error
+	for i, entry := range entries {
+		var record groupRecord
+		if json.Unmarshal(entry.Value, &record) != nil || len(record.Kept) == 0 { // a group need not have a record
+			continue
+		}
+		there, err := b.groupReader().readOffsets(ctx, names[i:i+1])
+		if err == nil {
+			err = b.writeOffsets(ctx, &backPlan{}, b.commit, names[i], without(record.Kept, there[names[i]]))
+		}
+		errs = append(errs, wrapError(fmt.Sprintf("group %s may lack offsets of topics that stayed at the source; %s", names[i], remedy), err))
+	}
+	return errors.Join(errs...)
 }
 
 // forgetConfigs keeps them if another command has begun to copy again.
@@ -56,11 +94,15 @@ func (b *backRun) stop(ctx context.Context) error {
 // abandon precedes the deletion of a link, which forgets the configs that it has replaced at the source. If it cannot restore them, it
 // notes the commands that do.
 func (b *backRun) abandon(ctx context.Context) error {
-	if len(b.record.Relaxed) == 0 {
+	interrupted := b.isInterrupted()
+	if len(b.record.Relaxed) == 0 && !interrupted {
 		return nil
 	}
 	err := b.stop(ctx)
-	if err != nil {
+	if err == nil && interrupted {
+		err = b.restoreOffsets(ctx)
+	}
+	if err != nil || len(b.record.Relaxed) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)

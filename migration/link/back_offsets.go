@@ -260,18 +260,23 @@ func (b *backRun) writeGroup(ctx context.Context, p *backPlan, g *backGroup) err
 	if isShare {
 		commit = b.alterShareOffsets
 	}
-	write := func() error {
-		codes, err := commit(ctx, p, g.name, offsets)
-		for _, code := range sortedSet(codes) {
-			err = errors.Join(err, b.rejection(code, nil, "Read", "--group "+g.name))
-		}
-		return err
-	}
+	write := func() error { return b.writeOffsets(ctx, p, commit, g.name, offsets) }
 	err := write() // before a renewal, this shows that the link may restore all offsets
 	if err != nil || p.partial || !p.aging[g.name] {
 		return err
 	}
 	return b.renew(ctx, g.name, write)
+}
+
+// commitFunc is backRun.commit or backRun.alterShareOffsets.
+type commitFunc func(ctx context.Context, p *backPlan, group string, offsets []offset) (codes []int16, _ error)
+
+func (b *backRun) writeOffsets(ctx context.Context, p *backPlan, commit commitFunc, group string, offsets []offset) error {
+	codes, err := commit(ctx, p, group, offsets)
+	for _, code := range sortedSet(codes) {
+		err = errors.Join(err, b.rejection(code, nil, "Read", "--group "+group))
+	}
+	return err
 }
 
 // renew replaces an empty classic group by one that has never had members. Kafka expires the offsets of the former by the time at which its

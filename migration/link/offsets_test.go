@@ -160,6 +160,30 @@ func TestReturnedOffsetsAgeFromTheReturn(t *testing.T) {
 	must(t, errors.Join(err, equal(stored[topic][0].At, 1), equal(stored["retired"][0].At, 7)))
 }
 
+func TestCancelRestoresTheOffsetsOfAGroupThatTheReturnHasDeleted(t *testing.T) {
+	t.Parallel()
+	source := startWith(t, embedded.Options{Config: map[string]string{"offset.metadata.max.bytes": "10"}})
+	source.createTopics(topic, "retired")
+	heartbeat := source.joinAlone()
+	send[kmsg.Response](source, &kmsg.LeaveGroupRequest{Group: "readers", MemberID: heartbeat.MemberID})
+	offsets := offsetAt(0)
+	offsets.AddOffset("retired", 0, 7, -1)
+	must(t, source.admin.CommitAllOffsets(t.Context(), "readers", offsets))
+	c, _ := startSwitched(source, embedded.Options{})
+	_, err := c.admin.DeleteTopic(t.Context(), "retired")
+	must(t, err)
+	rejected := kadm.Offsets{}
+	rejected.Add(kadm.Offset{Topic: topic, LeaderEpoch: -1, Metadata: "too long for the source"})
+	must(t, c.admin.CommitAllOffsets(t.Context(), "verbose", rejected))
+	c.objectsToBack("OFFSET_METADATA_TOO_LARGE")
+	deleted, err := source.admin.DeleteGroup(t.Context(), "readers") // as if the commit after its renewal had failed
+	must(t, errors.Join(err, deleted.Err))
+
+	c.back(cli.LinkRequest{Cancel: true})
+	stored, err := source.admin.FetchOffsets(t.Context(), "readers")
+	must(t, errors.Join(err, equal(stored["retired"][0].At, 7)))
+}
+
 // An address that accepts connections, but is no running broker, stands for one that hangs.
 func TestOffsetsFollowWithoutAFormerBroker(t *testing.T) {
 	t.Parallel()
