@@ -59,8 +59,8 @@ func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
 		}
 		wantWake(t, p, func() { n.advance(time.Millisecond) })
 		wantDue(t, p, "ab")
-		if u, err := p.searchUnread(0, 2); err != nil || u.Since != testTime+1000 {
-			t.Errorf("the lag does not count from the due time: %+v, %v", u, err)
+		if u := p.FindUnread(0, 2); u.Search != SearchFound || u.Since != testTime+1000 {
+			t.Errorf("the lag does not count from the due time: %+v", u)
 		}
 
 		n.restart()
