@@ -28,11 +28,14 @@ func TestSchemaRegistryClients(t *testing.T) {
 	parallel(t)
 	notKafka(t)
 	address := freePorts(t, 1)[0]
-	startBroker(t, "--set", "schema.registry.listener="+address)
+	b := startBroker(t, "--set", "schema.registry.listener="+address)
 	url := "http://" + address
 	t.Run("franz-go", func(t *testing.T) { testFranzRegistryClient(t, url) })
 	t.Run("confluent-kafka-python", func(t *testing.T) {
 		runClient(t, "", registryClientFolder(t, "python")+"/bin/python", "drivers/registry/serializers.py", url)
+	})
+	t.Run("protobuf-bytes", func(t *testing.T) {
+		runClient(t, "", registryClientFolder(t, "python")+"/bin/python", "drivers/registry/protobuf_bytes.py", url, b.addr, b.program)
 	})
 	t.Run("kafkajs", func(t *testing.T) {
 		runClient(t, "", "env", "NODE_PATH="+registryClientFolder(t, "node")+"/node_modules", "node", "drivers/registry/serializers.js", url)

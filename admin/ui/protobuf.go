@@ -73,19 +73,3 @@ func withoutSchema(b []byte) (id uint32, value []byte, ok bool) {
 	}
 	return binary.BigEndian.Uint32(b[1:]), b[5:], true
 }
-
-// withoutIndexes strips the Protobuf message indexes: a count followed by that many indexes, or a zero for the schema's first message.
-func withoutIndexes(b []byte) []byte {
-	count, size := binary.Varint(b)
-	if size <= 0 || count < 0 || count > 100 {
-		return nil
-	}
-	b = b[size:]
-	for range count {
-		if _, size = binary.Varint(b); size <= 0 {
-			return nil
-		}
-		b = b[size:]
-	}
-	return b
-}

@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+
+	"github.com/streambus/streambus/internal/schema/formats/protobuf"
 )
 
 // bytesView is one rendering of a key or value, as a tree or as text.
@@ -66,7 +68,8 @@ func treeOf(b []byte) (name string, tree *treeNode) {
 		if tree = treeOfJSON(value); tree != nil {
 			return fmt.Sprintf("JSON, schema %d", id), tree
 		}
-		if tree = treeOfProtobuf(withoutIndexes(value)); tree != nil {
+		_, value = protobuf.CutIndexes(value)
+		if tree = treeOfProtobuf(value); tree != nil {
 			return fmt.Sprintf("Protobuf, schema %d", id), tree
 		}
 		return "", nil

@@ -173,10 +173,19 @@ func (s *Schema) Size() int { return 1024 + memoryFactors[s.typ]*s.textBytes }
 
 // Identity returns the forms of Canonical and Normalized that look-ups compare.
 func (s *Schema) Identity() (canonical, normalized string) {
-	if parsed, ok := s.Parsed.(*jsonschema.Schema); ok {
+	switch parsed := s.Parsed.(type) {
+	case *jsonschema.Schema:
+		return parsed.Identity()
+	case *protobuf.Schema:
 		return parsed.Identity()
 	}
 	return s.Canonical(), s.Normalized()
+}
+
+// IndexesDependOnForm reports whether another schema with the same Identity can have other Protobuf message indexes.
+func (s *Schema) IndexesDependOnForm() bool {
+	parsed, ok := s.Parsed.(*protobuf.Schema)
+	return ok && parsed.IndexesDependOnForm()
 }
 
 // Resolved is an Avro schema with its references inlined. For other formats it is Canonical.

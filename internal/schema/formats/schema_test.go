@@ -58,7 +58,12 @@ func equal(t *testing.T, what, got, want string) {
 func checkStable(t *testing.T, s *Schema, references ...string) {
 	t.Helper()
 	equal(t, "canonical again", mustParse(t, s.Type(), s.Canonical(), references...).Canonical(), s.Canonical())
-	equal(t, "serialized again", mustParse(t, s.Type(), s.Serialized(), references...).Canonical(), s.Canonical())
+	serialized := mustParse(t, s.Type(), s.Serialized(), references...)
+	if s.IndexesDependOnForm() { // a descriptor has explicit map entries
+		checkSameFile(t, serialized, s, references...)
+	} else {
+		equal(t, "serialized again", serialized.Canonical(), s.Canonical())
+	}
 	equal(t, "normalized again", mustParse(t, s.Type(), s.Normalized(), references...).Canonical(), s.Normalized())
 	stored, err := parse(s.Type(), s.Canonical(), Options{Stored: true}, references...)
 	if err != nil {
@@ -103,12 +108,18 @@ func TestProtobufPrintingKeepsTheDescriptor(t *testing.T) {
 		service S { rpc A(stream M) returns (M); rpc B(M) returns (stream M) { option deprecated=true; } }`,
 		`package io.confluent; import "confluent/meta.proto"; import "google/protobuf/descriptor.proto";
 		extend google.protobuf.MessageOptions { repeated double d=5000; }
-		message M { option (d)=-inf; option (d)=1e30; option (.confluent.message_meta).doc="x"; extensions 100 to 200; message A{}
+		message M { option (d)=-inf; option (d)=1e30; option (.confluent.message_meta).doc="x"; extensions 100 to 200; map<string,A> t=7; message A{}
 			repeated group G=1 { required bytes b=1 [default="\xff\0"]; } oneof o { group H=2 {} } enum E{X=1;Y=2;}
 			optional float f=3 [default=0.1]; optional E e=4 [default=Y]; optional double n=5 [default=nan]; optional string s=6 [default=""]; }
 		extend M { optional group X=100 {} } message Last{}`,
+		`package a.b; import "google/protobuf/descriptor.proto"; import "google/protobuf/any.proto";
+		message R { optional double d=1; repeated R r=2; optional bytes b=3; optional google.protobuf.Any any=4; map<string,int64> m=5; message N{}
+			optional E e=6; extensions 9; } enum E{X=0;Y=-1;} extend R { optional string x=9; } extend google.protobuf.FieldOptions { optional R rule=5000; }
+		message M { map<int32,R> m=1 [json_name="n", deprecated=true,
+			(rule)={d:-inf r:[{e:Y},{[a.b.x]:"é\"\n"}] b:"\xff" m:{key:"k" value:-1} any:{[type.googleapis.com/a.b.R]:{d:1}}}]; message N{} }`,
 		`edition="2023"; option features.enum_type=CLOSED;
-		message M { reserved x; int32 a=1 [features.field_presence=LEGACY_REQUIRED]; M m=2 [features.message_encoding=DELIMITED]; repeated int32 r=3; }`,
+		message M { reserved x; int32 a=1 [features.field_presence=LEGACY_REQUIRED]; M m=2 [features.message_encoding=DELIMITED]; repeated int32 r=3;
+			map<string,M> s=4 [features.utf8_validation=NONE]; message N{} }`,
 	} {
 		s := mustParse(t, Protobuf, text)
 		equal(t, s.Canonical(), mustParse(t, Protobuf, s.Canonical()).Serialized(), s.Serialized())
@@ -205,15 +216,6 @@ func TestValuesRoundTrip(t *testing.T) {
 		text, decodeErr := s.Decode([]byte(c.wire))
 		if string(wire) != c.wire || string(text) != c.value {
 			t.Errorf("%s: encoded %q, %v; decoded %s, %v", c.text, wire, encodeErr, text, decodeErr)
-		}
-	}
-}
-
-func TestProtobufIndexesMayCountMapEntries(t *testing.T) {
-	s := mustParse(t, Protobuf, `syntax="proto3"; message M{map<int32,M> a=1; message N{int32 i=1;} map<int32,M> b=2;}`)
-	for index, want := range []string{`{"i":1}`, `{"i":1}`, "", ""} {
-		if text, err := s.Decode([]byte{4, 0, byte(2 * index), 8, 1}); string(text) != want {
-			t.Errorf("index %d: %s, %v", index, text, err)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/streambus/streambus/admin/registry/internal/state"
 	"github.com/streambus/streambus/internal/schema/formats"
@@ -31,7 +32,12 @@ func (c *call) format(v state.View, version *state.Version) (e *entity, err erro
 	if c.flag("fetchMaxId") {
 		e.MaxID = v.HighestID(version.Context)
 	}
-	e.Text, err = v.Format(version.Schema, c.query.Get("format"))
+	format := c.query.Get("format")
+	// Confluent's Go client cannot parse an explicit map entry. It counts the entries of map fields, so it gets the same message indexes.
+	if format == "" && strings.HasPrefix(c.request.Header.Get("Confluent-Client-Version"), "go/") {
+		format = state.MapFields
+	}
+	e.Text, err = v.Format(version.Schema, format)
 	return e, err
 }
 

@@ -26,7 +26,7 @@ func (v View) Check(s Subject, number int32, r Request) ([]string, error) {
 		return nil, err
 	}
 	if rejection := t.admit(c); rejection != nil {
-		if known, err := t.match(c, Live.accepts); known == nil {
+		if known, err := t.match(c, Live.accepts, unknownForm); known == nil {
 			return nil, cmp.Or(err, rejection)
 		}
 	}

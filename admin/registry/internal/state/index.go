@@ -17,6 +17,9 @@ type Version struct {
 	Number  int32
 	Deleted bool // soft-deleted
 
+	// exactIndexes marks a Protobuf text that has the message indexes of its registration, although the file's other form has different ones.
+	exactIndexes bool
+
 	foreignKeys []string // see withForeignKey
 	extra       Fields   // the record's fields without the text, if any of them is unknown
 	conflicting bool     // its record has another schema than an earlier one with the id

@@ -94,9 +94,22 @@ func sortedReferences(list []formats.Reference) []formats.Reference {
 	}))
 }
 
+// formPolicy reports whether a version may match a Protobuf file in its other form, whose message indexes differ.
+type formPolicy func(*Version) bool
+
+// anyForm serves look-ups: serializers send a descriptor to find the .proto text that was registered for them.
+func anyForm(*Version) bool { return true }
+
+// unknownForm serves registrations. A version that may have lost its map entries keeps matching, or its producers would get another id,
+// and with it other keys, or fail the compatibility check against later versions.
+func unknownForm(v *Version) bool { return !v.exactIndexes }
+
+func noOtherForm(*Version) bool { return false }
+
 // match returns the subject's newest accepted version that equals a candidate, or nil. Identical text is found without parsing, and so
-// regardless of limits. Unless there is a match or an error, the candidate is parsed afterwards.
-func (t *task) match(c *candidate, accepts func(*Version) bool) (*Version, error) {
+// regardless of limits. Unless there is a match or an error, the candidate is parsed afterwards. A version with the candidate's message
+// indexes takes precedence.
+func (t *task) match(c *candidate, accepts func(*Version) bool, otherForm formPolicy) (*Version, error) {
 	var similar []*Version
 	for version := range t.index.newestFirst(c.subject, IncludeDeleted) {
 		if version.Type != c.Type || !accepts(version) || !slices.Contains(c.contracts, version.contract) {
@@ -110,15 +123,33 @@ func (t *task) match(c *candidate, accepts func(*Version) bool) (*Version, error
 	if err := t.parseCandidate(c); err != nil {
 		return nil, err
 	}
+	var fallback *Version
 	for _, version := range similar {
 		if t.equivalent(c, version.Schema) {
-			return version, nil
+			if t.sameIndexes(c, version.Schema) {
+				return version, nil
+			}
+			if fallback == nil && otherForm(version) {
+				fallback = version
+			}
 		}
 		if err := t.proceed(); err != nil { // an interrupted comparison is not a mismatch
 			return nil, err
 		}
 	}
-	return nil, nil
+	return fallback, nil
+}
+
+// sameIndexes reports whether an equivalent schema has the Protobuf message indexes that a parsed candidate would be stored with.
+func (t *task) sameIndexes(c *candidate, s *Schema) bool {
+	if c.Type != formats.Protobuf {
+		return true
+	}
+	stored := t.Parser.summaryOf(t.Ctx, t.Image, s)
+	if c.normalize { // normalized text has no explicit map entries
+		return stored.indexed == stored.canonical
+	}
+	return stored.indexed == c.summary.indexed
 }
 
 // equivalent compares a parsed candidate with a stored schema. It needs no permission on the schema's references: only a caller who has
@@ -152,7 +183,7 @@ func (v View) LookUp(s Subject, r Request, f Filter) (*Version, error) {
 		if err != nil {
 			return nil, err
 		}
-		version, err := t.match(c, func(version *Version) bool { return f.accepts(version) && r.names(version) })
+		version, err := t.match(c, func(version *Version) bool { return f.accepts(version) && r.names(version) }, anyForm)
 		if version == nil && err == nil {
 			return nil, errSchemaNotFound
 		}

@@ -177,12 +177,17 @@ type digest [sha256.Size]byte
 // summary identifies a schema regardless of which registry printed its text. It is empty for a schema that can't be parsed.
 type summary struct {
 	canonical, normalized digest
+	indexed               digest // canonical, but with the explicit map entries that Protobuf message indexes count
 	name                  string
 }
 
 func summarize(parsed *formats.Schema) *summary {
 	canonical, normalized := parsed.Identity()
-	return &summary{canonical: sha256.Sum256([]byte(canonical)), normalized: sha256.Sum256([]byte(normalized)), name: strings.Clone(parsed.Name())}
+	s := &summary{canonical: sha256.Sum256([]byte(canonical)), normalized: sha256.Sum256([]byte(normalized)), name: strings.Clone(parsed.Name())}
+	if s.indexed = s.canonical; parsed.IndexesDependOnForm() {
+		s.indexed = sha256.Sum256([]byte(parsed.Canonical()))
+	}
+	return s
 }
 
 // summaryOf needs a slot unless the schema has its summary.
@@ -207,7 +212,10 @@ func (p *Parser) recordName(m *Image, s *Schema) string {
 	return p.summaryOf(ctx, m, s).name
 }
 
-// Format returns a schema's text: "serialized" for Protobuf, "resolved" for Avro, and otherwise as it is stored.
+// MapFields is the format of Protobuf text without explicit map entries.
+const MapFields = "map_fields"
+
+// Format returns a schema's text: "serialized" or MapFields for Protobuf, "resolved" for Avro, and otherwise as it is stored.
 func (v View) Format(s *Schema, format string) (string, error) {
 	var text func(*formats.Schema) string
 	switch {
@@ -216,6 +224,11 @@ func (v View) Format(s *Schema, format string) (string, error) {
 			return parsed.Serialized(), nil // consumers need not wait for a slot
 		}
 		text = (*formats.Schema).Serialized
+	case format == MapFields && s.Type == formats.Protobuf && strings.Contains(s.Text, "map_entry"):
+		text = func(parsed *formats.Schema) string {
+			canonical, _ := parsed.Identity()
+			return canonical
+		}
 	case format == "resolved" && s.Type == formats.Avro && len(s.References) > 0:
 		text = (*formats.Schema).Resolved
 	default:

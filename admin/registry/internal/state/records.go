@@ -50,7 +50,8 @@ type schemaValue struct {
 	ID      ID      `json:"id"`
 	MD5     []byte  `json:"md5,omitempty"`
 	Content
-	Deleted bool `json:"deleted"`
+	Deleted      bool `json:"deleted"`
+	ExactIndexes bool `json:"exactIndexes,omitempty"`
 }
 
 type deleteSubjectValue struct {
@@ -107,7 +108,7 @@ func (v *Version) record() Record {
 		fields["deleted"] = encode(v.Deleted)
 		return Record{encode(v.key()), encode(fields)}
 	}
-	value := schemaValue{Subject: v.Subject, Version: v.Number, ID: v.ID, Content: v.Content, Deleted: v.Deleted}
+	value := schemaValue{Subject: v.Subject, Version: v.Number, ID: v.ID, Content: v.Content, Deleted: v.Deleted, ExactIndexes: v.exactIndexes}
 	if v.GUID != v.guid() {
 		value.MD5 = v.GUID[:]
 	}

@@ -50,7 +50,7 @@ func (t *task) registered(c *candidate, r Request) (*Version, error) {
 	wanted := func(v *Version) bool {
 		return !v.Deleted && (r.Version <= 0 || r.Version == v.Number) && (r.Version != Latest || v == latest)
 	}
-	known, err := t.match(c, func(v *Version) bool { return wanted(v) && r.names(v) })
+	known, err := t.match(c, func(v *Version) bool { return wanted(v) && r.names(v) }, unknownForm)
 	named := r.Metadata.property(versionProperty)
 	if known != nil || err != nil || named == "" {
 		return known, err
@@ -58,7 +58,7 @@ func (t *task) registered(c *candidate, r Request) (*Version, error) {
 	if next, err := t.index.nextNumber(c.subject); err != nil || named == strconv.Itoa(int(next)) {
 		return nil, err
 	}
-	return t.match(c, wanted) // addVersion replaces a wrong number, so a repeated request would otherwise add another version
+	return t.match(c, wanted, unknownForm) // addVersion replaces a wrong number, so a repeated request would otherwise add another version
 }
 
 // addVersion registers a parsed candidate as the subject's next version. If wanted is positive, that must be its number.
@@ -86,7 +86,7 @@ func (t *task) addVersion(c *candidate, wanted int32) (*Version, []Record, error
 	if err != nil {
 		return nil, nil, err
 	}
-	version := &Version{Schema: schema, Subject: c.subject, Number: number}
+	version := &Version{Schema: schema, Subject: c.subject, Number: number, exactIndexes: c.parsed.IndexesDependOnForm()}
 	records, err := t.versionRecords(version)
 	for old := range t.index.subjectWithID(c.subject, schema.ID) {
 		if old.Deleted && first(t.index.referrers(old)) == nil {
@@ -118,7 +118,7 @@ func (x *index) nextNumber(s Subject) (int32, error) {
 
 // assignID returns the context's schema that equals a parsed candidate, or a new one with the next id.
 func (t *task) assignID(c *candidate) (*Schema, error) {
-	deleted, err := t.match(c, OnlyDeleted.accepts)
+	deleted, err := t.match(c, OnlyDeleted.accepts, noOtherForm)
 	if err != nil {
 		return nil, err
 	}

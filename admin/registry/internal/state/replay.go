@@ -106,7 +106,7 @@ func decodeVersion(key recordKey, data []byte) (*Version, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid value: %w", err)
 	}
-	v := &Version{Subject: key.Subject, Number: key.Version, extra: extra}
+	v := &Version{Subject: key.Subject, Number: key.Version, exactIndexes: value.ExactIndexes, extra: extra}
 	if value.ID < 0 || v.Number < 1 || v.Subject.Name() == "" {
 		return nil, errors.New("the subject, version or id is missing")
 	}

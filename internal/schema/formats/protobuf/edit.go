@@ -31,7 +31,7 @@ func Editable(s *Schema, data []byte) (text []byte, message string, exact bool, 
 func Messages(s *Schema) []string { return appendMessages(nil, s.file) }
 
 func appendMessages(names []string, in scope) []string {
-	for _, m := range declared(in) {
+	for _, m := range counted(in, noEntries) {
 		names = appendMessages(append(names, string(m.FullName())), m)
 	}
 	return names

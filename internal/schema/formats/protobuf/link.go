@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/streambus/streambus/internal/schema/formats/limit"
@@ -31,8 +32,9 @@ type loader struct {
 	symbols       *symbols
 	started       map[string]bool
 	publicImports map[string][]string
-	loadedAll     bool  // also the sources that no file imports
-	codecErr      error // see checkCodec
+	loadedAll     bool       // also the sources that no file imports
+	codecErr      error      // see checkCodec
+	explicit      mapEntries // the leading ones that the root file declares as messages
 
 	steps         int
 	nameBytesLeft int
@@ -57,7 +59,7 @@ func (l *loader) compile(path, text string, strict bool) (linker.Result, error) 
 	if err != nil {
 		return nil, err
 	}
-	file, err := l.link(parsed, strict)
+	file, err := l.link(parsed, strict, true)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +106,7 @@ func parseText(path, text string, validate bool) (parser.Result, error) {
 }
 
 // link returns a file whose Imports method is meaningless; its FileDescriptorProto has the imports.
-func (l *loader) link(parsed parser.Result, strict bool) (linker.Result, error) {
+func (l *loader) link(parsed parser.Result, strict, validateOptions bool) (linker.Result, error) {
 	names, err := l.resolveNames(parsed.FileDescriptorProto(), strict)
 	if err != nil {
 		return nil, err
@@ -132,6 +134,9 @@ func (l *loader) link(parsed parser.Result, strict bool) (linker.Result, error) 
 	defer file.RemoveAST()
 	if _, err := options.InterpretOptions(file, handler); err != nil {
 		return nil, err
+	}
+	if !validateOptions {
+		return file, nil
 	}
 	return file, file.ValidateOptions(handler, declared)
 }
@@ -183,34 +188,65 @@ func (l *loader) descriptorText(path string, data []byte, strict bool) (string, 
 	if err != nil {
 		return "", err
 	}
-	return l.print(file, descriptor, false)
+	if path == rootPath {
+		l.explicit = leadingMapEntries(descriptor)
+	}
+	return l.print(file, descriptor, style{})
 }
 
 // foldMapEntries rewrites messages with `option map_entry = true` as map fields. protoc rejects that option, but clients that print
-// a descriptor send it.
+// a descriptor send it, and Canonical keeps it. The messages are linked as ordinary ones, because the linker accepts a reference to a
+// map entry only in a file without its AST, where it cannot read all values of options.
 func (l *loader) foldMapEntries(path, text string, strict bool) (string, error) {
 	parsed, err := l.parse(path, text, false)
-	if err != nil || !markMapEntries(parsed.FileDescriptorProto().MessageType) {
-		return text, err
-	}
-	file, err := l.link(parser.ResultWithoutAST(parsed.FileDescriptorProto()), strict)
 	if err != nil {
 		return "", err
 	}
-	return l.print(file, parsed.FileDescriptorProto(), false)
+	descriptor := parsed.FileDescriptorProto()
+	entries := cutMapEntryOptions(descriptor.MessageType)
+	if len(entries) == 0 {
+		return text, nil
+	}
+	file, err := l.link(parsed, strict, false) // a map's features are invalid on a list; the printed text is validated
+	if err != nil {
+		return "", err
+	}
+	if err := eachElement(descriptor, encodeCustomOptions); err != nil {
+		return "", err
+	}
+	implicit := leadingMapEntries(descriptor)
+	for _, m := range entries {
+		proto.Merge(m, &descriptorpb.DescriptorProto{Options: &descriptorpb.MessageOptions{MapEntry: new(true)}})
+	}
+	if path == rootPath {
+		l.explicit = leadingMapEntries(descriptor)
+		maps.DeleteFunc(l.explicit, func(p position, _ bool) bool { return implicit[p] })
+	}
+	return l.print(file, descriptor, style{})
 }
 
-func markMapEntries(messages []*descriptorpb.DescriptorProto) (marked bool) {
+// encodeCustomOptions turns an element's custom options into unknown fields. As decoded values, they would not survive a list in their
+// type becoming a map.
+func encodeCustomOptions(_ protoreflect.FullName, element proto.Message) error {
+	options := optionsOf(element).Interface()
+	data, err := proto.Marshal(options)
+	if err != nil || len(data) == 0 {
+		return err
+	}
+	return proto.Unmarshal(data, options)
+}
+
+// cutMapEntryOptions removes `option map_entry = true` from messages and those nested in them, and returns the ones that had it.
+func cutMapEntryOptions(messages []*descriptorpb.DescriptorProto) (entries []*descriptorpb.DescriptorProto) {
 	for _, m := range messages {
 		i := slices.IndexFunc(m.GetOptions().GetUninterpretedOption(), func(o *descriptorpb.UninterpretedOption) bool {
 			return len(o.Name) == 1 && !o.Name[0].GetIsExtension() && o.Name[0].GetNamePart() == "map_entry" && o.GetIdentifierValue() == "true"
 		})
 		if i >= 0 && len(m.Field) == 2 && m.Field[0].GetNumber() == 1 && m.Field[1].GetNumber() == 2 {
 			m.Options.UninterpretedOption = slices.Delete(m.Options.UninterpretedOption, i, i+1)
-			m.Options.MapEntry = new(true)
-			marked = true
+			entries = append(entries, m)
 		}
-		marked = markMapEntries(m.NestedType) || marked
+		entries = append(entries, cutMapEntryOptions(m.NestedType)...)
 	}
-	return marked
+	return entries
 }

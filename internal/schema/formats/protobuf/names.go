@@ -130,9 +130,6 @@ func (n *namespace) qualifyElement(scope protoreflect.FullName, element proto.Me
 // qualifyLiterals qualifies the extensions in the message values of options, as in {[opts.x]: 1}. The linker sees no imported packages, so it
 // cannot resolve a name that starts with one. As in protoc, the scope is the file's package.
 func (n *namespace) qualifyLiterals(tree *ast.FileNode) error {
-	if tree == nil {
-		return nil
-	}
 	return ast.Walk(tree, &ast.SimpleVisitor{DoVisitMessageFieldNode: func(field *ast.MessageFieldNode) error {
 		if name, ok := field.Name.Name.(*ast.CompoundIdentNode); ok && field.Name.IsExtension() {
 			return n.qualify(&name.Val, protoreflect.FullName(n.file.GetPackage()), extensionSymbol)

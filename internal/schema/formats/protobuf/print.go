@@ -13,12 +13,18 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
+// style selects one of a file's printed forms.
+type style struct {
+	sorted   bool
+	explicit mapEntries // printed as messages, and their fields as repeated ones
+}
+
 type printer struct {
+	style
 	out        strings.Builder
 	indent     int
 	blank      bool // an empty line precedes the next one
 	opened     bool // the last line opened a block
-	sorted     bool
 	syntax     protoreflect.Syntax
 	resolver   optionResolver
 	innerNames func() map[string]bool
@@ -26,8 +32,8 @@ type printer struct {
 }
 
 // print returns the text of a file, which need not be among the loader's symbols. descriptor supplies the edition and the imports.
-func (l *loader) print(file protoreflect.FileDescriptor, descriptor *descriptorpb.FileDescriptorProto, sorted bool) (string, error) {
-	p := &printer{sorted: sorted, syntax: file.Syntax(), resolver: optionResolver{newSymbols(), l}}
+func (l *loader) print(file protoreflect.FileDescriptor, descriptor *descriptorpb.FileDescriptorProto, form style) (string, error) {
+	p := &printer{style: form, syntax: file.Syntax(), resolver: optionResolver{newSymbols(), l}}
 	if l.symbols.files[file.Path()] == nil {
 		p.resolver.addFile(file)
 	}
@@ -43,7 +49,7 @@ func (l *loader) print(file protoreflect.FileDescriptor, descriptor *descriptorp
 	p.blank = true
 	imports := descriptor.Dependency
 	public := index(descriptor.PublicDependency, func(i int32) string { return imports[i] })
-	if sorted {
+	if p.sorted {
 		imports = slices.Sorted(slices.Values(imports))
 	}
 	for _, path := range imports {
@@ -103,7 +109,7 @@ func (p *printer) declarations(s scope, fields []protoreflect.FieldDescriptor) {
 	extensions := all(s.Extensions())
 	implicit := map[protoreflect.FullName]bool{}
 	for _, f := range slices.Concat(fields, extensions) {
-		if f.IsMap() || p.isGroup(f) {
+		if p.isMap(f) || p.isGroup(f) {
 			implicit[f.Message().FullName()] = true
 		}
 	}
@@ -121,7 +127,7 @@ func (p *printer) declarations(s scope, fields []protoreflect.FieldDescriptor) {
 	}
 	messagesBefore := func(fields ...protoreflect.FieldDescriptor) {
 		for _, f := range fields {
-			if f.IsMap() || p.isGroup(f) {
+			if p.isMap(f) || p.isGroup(f) {
 				throughNextImplicit()
 			}
 		}
@@ -162,6 +168,10 @@ func (p *printer) ordered(fields []protoreflect.FieldDescriptor) []protoreflect.
 		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int { return cmp.Compare(a.Number(), b.Number()) })
 	}
 	return fields
+}
+
+func (p *printer) isMap(f protoreflect.FieldDescriptor) bool {
+	return f.IsMap() && !p.explicit.has(f.Message())
 }
 
 func (p *printer) isGroup(f protoreflect.FieldDescriptor) bool {
@@ -215,6 +225,10 @@ func typeName(f protoreflect.FieldDescriptor) string {
 }
 
 func (p *printer) field(f protoreflect.FieldDescriptor) {
+	if f.IsMap() && !p.isMap(f) {
+		p.linef("repeated .%s %s = %d%s;", f.Message().FullName(), f.Name(), f.Number(), p.fieldOptions(f))
+		return
+	}
 	prefix := label(f)
 	if prefix != "" {
 		prefix += " "

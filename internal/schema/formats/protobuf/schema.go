@@ -18,10 +18,11 @@ const rootPath = "default"
 
 // Schema is an immutable, linked Protobuf file.
 type Schema struct {
-	file                              linker.Result
-	symbols                           *symbols
-	codecErr                          error
-	canonical, normalized, serialized string
+	file                                      linker.Result
+	symbols                                   *symbols
+	explicit                                  mapEntries // those that the schema declares as messages; see indexes.go
+	codecErr                                  error
+	canonical, folded, normalized, serialized string
 }
 
 // Options control Parse.
@@ -50,10 +51,15 @@ func Parse(ctx context.Context, text string, imports map[string]string, o Option
 	if err != nil {
 		return nil, err
 	}
-	s = &Schema{file: file, symbols: l.symbols, codecErr: l.codecErr}
+	s = &Schema{file: file, symbols: l.symbols, explicit: l.explicit, codecErr: l.codecErr}
 	descriptor := file.FileDescriptorProto()
-	if s.canonical, err = l.print(file, descriptor, false); err != nil {
+	if s.canonical, err = l.print(file, descriptor, style{explicit: s.explicit}); err != nil {
 		return nil, err
+	}
+	if s.folded = s.canonical; len(s.explicit) > 0 {
+		if s.folded, err = l.print(file, descriptor, style{}); err != nil {
+			return nil, err
+		}
 	}
 	_, tokens := measure(s.canonical) // once it is stored, this text is parsed without limits
 
@@ -61,7 +67,7 @@ func Parse(ctx context.Context, text string, imports map[string]string, o Option
 	if err := cmp.Or(l.checkTokens(tokens), l.countName("")); err != nil {
 		return nil, err
 	}
-	if s.normalized, err = l.print(file, descriptor, true); err != nil {
+	if s.normalized, err = l.print(file, descriptor, style{sorted: true}); err != nil {
 		return nil, err
 	}
 	if o.Lenient {
@@ -77,11 +83,15 @@ func Parse(ctx context.Context, text string, imports map[string]string, o Option
 	return s, nil
 }
 
-// Canonical is .proto text without comments, with fully qualified type names and options sorted by number.
+// Canonical is .proto text without comments, with fully qualified type names and options sorted by number. It has the schema's
+// message indexes, so it keeps the explicit map entries that affect them. The others become map fields, which protoc accepts.
 func (s *Schema) Canonical() string { return s.canonical }
 
-// Normalized is Canonical with imports, fields and reservations sorted.
+// Normalized is Canonical with imports, fields and reservations sorted, and with map fields only, as in Confluent's registry.
 func (s *Schema) Normalized() string { return s.normalized }
+
+// Identity returns Canonical and Normalized with map fields only, so a file has one identity as text and as a descriptor.
+func (s *Schema) Identity() (canonical, normalized string) { return s.folded, s.normalized }
 
 // Serialized is the base64 FileDescriptorProto.
 func (s *Schema) Serialized() string { return s.serialized }

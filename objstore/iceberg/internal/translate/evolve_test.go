@@ -156,3 +156,14 @@ func TestOversizedSchemaBecomesDeadLetter(t *testing.T) {
 	f.add(framed(f.register(client.JSON, `{"type":"object","properties":`+toJSON(properties)+`}`), "{}"))
 	f.expectReasons("schema would take more")
 }
+
+func TestRenameInAMessageWhoseIndexAMapEntryMoves(t *testing.T) {
+	const (
+		entry    = `repeated TagsEntry tags = 1; message TagsEntry { option map_entry = true; string key = 1; string value = 2; }`
+		siblings = `message Paid { int32 %s = 1; } message Refunded { int32 refunded = 1; }`
+	)
+	f := newFlatFixture(t)
+	f.add(framed(f.register(client.Protobuf, message(fmt.Sprintf(siblings, "cents"))), "\x04\x00\x00\x08\x01"))
+	f.add(framed(f.register(client.Protobuf, message(entry+fmt.Sprintf(siblings, "paid"))), "\x04\x00\x02\x08\x02"))
+	f.expectTable("paid int", `{"paid":1} {"paid":2}`)
+}

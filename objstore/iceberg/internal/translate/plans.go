@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/streambus/streambus/internal/schema/client"
+	"github.com/streambus/streambus/internal/schema/formats/protobuf"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore/iceberg/internal/datafile"
 	"github.com/streambus/streambus/objstore/iceberg/internal/spec"
@@ -154,7 +155,7 @@ func (ps *plans) planFor(part client.Part, id client.ID, payload []byte) (p *pla
 	}
 	var indexes []byte
 	if s.rejection == nil && s.schema.Type() == client.Protobuf {
-		indexes, payload = decode.CutIndexes(payload)
+		indexes, payload = protobuf.CutIndexes(payload)
 	}
 	if p = s.plans[string(indexes)]; p == nil {
 		if p, err = ps.add(s, indexes); err != nil {
@@ -269,7 +270,8 @@ func (ps *plans) compile(s *source, indexes []byte) (*plan, error) {
 	if err != nil {
 		return &plan{rejection: err}, nil
 	}
-	c := change{Value: decoder.Shape, Key: s.part == client.Key, Source: sourceOf(s.schema, indexes)}
+	message := selectMessage(s.schema, indexes)
+	c := change{Value: decoder.Shape, Key: s.part == client.Key, Source: sourceOf(s.schema, message)}
 	if e, err := evolve(ps.options.Layout, c); err == nil && e.changes == 0 {
 		return ps.newPlan(decoder, e), nil
 	}
@@ -280,7 +282,7 @@ func (ps *plans) compile(s *source, indexes []byte) (*plan, error) {
 	if c.Key && c.Origin != originOwn && c.Value.Kind != spec.Struct { // probably a number, whose first bytes resemble a schema id
 		return &plan{rejection: errUntypedKey}, nil
 	}
-	if err := ps.traceRenames(&c, at, indexes); err != nil {
+	if err := ps.traceRenames(&c, at, message); err != nil {
 		return nil, err
 	}
 	e, err := evolve(ps.options.Layout, c)
@@ -291,15 +293,10 @@ func (ps *plans) compile(s *source, indexes []byte) (*plan, error) {
 }
 
 // sourceOf returns a short hash of the name of a schema's record or message.
-func sourceOf(schema *client.ParsedSchema, indexes []byte) string {
-	name := string(schema.Type())
-	switch parsed := schema.Parsed.(type) {
-	case *client.AvroSchema:
+func sourceOf(schema *client.ParsedSchema, message selectedMessage) string {
+	name := string(schema.Type()) + message.name
+	if parsed, ok := schema.Parsed.(*client.AvroSchema); ok {
 		name += parsed.Root().FullName
-	case *client.ProtobufSchema:
-		if message, _, err := parsed.Message(indexes); err == nil {
-			name += string(message.FullName())
-		}
 	}
 	return strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(name))), 36)
 }

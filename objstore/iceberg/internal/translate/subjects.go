@@ -77,20 +77,44 @@ func (ps *plans) locate(s *source) (registration, origin, error) {
 	return best, originStray, nil
 }
 
+// selectedMessage is the Protobuf message of a record. It is zero for the other formats.
+type selectedMessage struct{ name, indexes string }
+
+func selectMessage(schema *client.ParsedSchema, indexes []byte) selectedMessage {
+	if parsed, ok := schema.Parsed.(*client.ProtobufSchema); ok {
+		if message, _, err := parsed.Message(indexes); err == nil {
+			return selectedMessage{string(message.FullName()), string(indexes)}
+		}
+	}
+	return selectedMessage{}
+}
+
+// indexesIn finds the message in another version, where a map entry or message before it may have changed its indexes. Without a message of
+// its name, it is the one at its position.
+func (m selectedMessage) indexesIn(schema *client.ParsedSchema) []byte {
+	if parsed, ok := schema.Parsed.(*client.ProtobufSchema); ok {
+		if indexes, err := parsed.Indexes(m.name); err == nil {
+			return indexes
+		}
+	}
+	return []byte(m.indexes)
+}
+
 // subjectHistory is the lineage of one subject and Protobuf message.
 type subjectHistory struct {
-	subject, indexes string
-	lineage          *lineage      // nil if the subject is too large
-	positions        map[int32]int // in the lineage, by version
+	subject   string
+	message   selectedMessage
+	lineage   *lineage      // nil if the subject is too large
+	positions map[int32]int // in the lineage, by version
 }
 
 // traceRenames replaces the aliases in a change with those that the subject's history proves. Without a history, Avro's own remain.
-func (ps *plans) traceRenames(c *change, at registration, indexes []byte) (err error) {
+func (ps *plans) traceRenames(c *change, at registration, message selectedMessage) (err error) {
 	if at.Subject == "" {
 		return nil
 	}
-	if h := ps.history; h == nil || h.subject != at.Subject || h.indexes != string(indexes) {
-		if ps.history, err = ps.loadHistory(at.Subject, indexes); err != nil {
+	if h := ps.history; h == nil || h.subject != at.Subject || h.message != message {
+		if ps.history, err = ps.loadHistory(at.Subject, message); err != nil {
 			return fmt.Errorf("read the versions of subject %s: %w", at.Subject, err)
 		}
 	}
@@ -109,8 +133,8 @@ func sameFields(a, b *decode.Shape) bool {
 	return a.Kind == b.Kind && slices.EqualFunc(a.Fields, b.Fields, func(a, b *decode.Shape) bool { return a.Name == b.Name && sameFields(a, b) })
 }
 
-func (ps *plans) loadHistory(subject string, indexes []byte) (*subjectHistory, error) {
-	h := &subjectHistory{subject: subject, indexes: string(indexes), positions: map[int32]int{}}
+func (ps *plans) loadHistory(subject string, message selectedMessage) (*subjectHistory, error) {
+	h := &subjectHistory{subject: subject, message: message, positions: map[int32]int{}}
 	numbers, err := listOf[int32](ps, client.Path("subjects", subject, "versions")+"?deleted=true")
 	if err != nil || len(numbers) > maxLineageVersions {
 		return h, err
@@ -122,7 +146,7 @@ func (ps *plans) loadHistory(subject string, indexes []byte) (*subjectHistory, e
 		if i > 0 && number != numbers[i-1]+1 { // a permanently deleted version may have dropped any field
 			shapes = append(shapes, nil)
 		}
-		shape, err := ps.loadShape(subject, number, indexes)
+		shape, err := ps.loadShape(subject, number, message)
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +164,7 @@ func (ps *plans) loadHistory(subject string, indexes []byte) (*subjectHistory, e
 }
 
 // loadShape returns nil for a version that can have no rows.
-func (ps *plans) loadShape(subject string, version int32, indexes []byte) (*decode.Shape, error) {
+func (ps *plans) loadShape(subject string, version int32, message selectedMessage) (*decode.Shape, error) {
 	var parsed *client.ParsedSchema
 	registered, err := ps.options.Registry.Version(ps.ctx, subject, fmt.Sprint(version), true)
 	if err == nil {
@@ -152,7 +176,7 @@ func (ps *plans) loadShape(subject string, version int32, indexes []byte) (*deco
 	case err != nil:
 		return nil, err
 	}
-	if decoder, err := ps.newDecoder(parsed, indexes); err == nil {
+	if decoder, err := ps.newDecoder(parsed, message.indexesIn(parsed)); err == nil {
 		return decoder.Shape, nil
 	}
 	return nil, nil

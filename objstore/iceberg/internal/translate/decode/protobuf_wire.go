@@ -2,7 +2,6 @@ package decode
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -14,23 +13,6 @@ import (
 	"github.com/streambus/streambus/objstore/iceberg/internal/datafile"
 	"github.com/streambus/streambus/objstore/iceberg/internal/spec"
 )
-
-// CutIndexes splits a Protobuf payload after its message indexes. If they are malformed, indexes is empty, and Compile rejects that.
-func CutIndexes(payload []byte) (indexes, message []byte) {
-	const maxIndexes = 100
-	count, end := binary.Varint(payload)
-	if end <= 0 || count > maxIndexes {
-		return nil, payload
-	}
-	for range count {
-		_, size := binary.Varint(payload[end:])
-		if size <= 0 {
-			return nil, payload
-		}
-		end += size
-	}
-	return payload[:end], payload[end:]
-}
 
 // wireValue is a number or bytes, depending on the wire type. The zero value is the default of every type.
 type wireValue struct {

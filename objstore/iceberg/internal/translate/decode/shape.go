@@ -92,7 +92,7 @@ type Decoder struct {
 	Decode func(row *datafile.Row, data []byte) error
 }
 
-// Compile returns the decoder of a schema. indexes select a Protobuf message; see CutIndexes.
+// Compile returns the decoder of a schema. indexes select a Protobuf message; see protobuf.CutIndexes.
 func Compile(schema *client.ParsedSchema, indexes []byte) (*Decoder, error) {
 	return compile(schema, indexes, expansion{})
 }
