@@ -15,7 +15,7 @@ import (
 // produce and consume all the while.
 func TestThreeNodeImportAndRollback(t *testing.T) {
 	if !full {
-		t.Skip("make compat-full does it; package node has three nodes on directories that its test writes")
+		t.Skip("make compat-full does it; node/internal/clustertest has three nodes on directories that its test writes")
 	}
 	sites := newSites(t, kafka4, 3, "min.insync.replicas=2")
 	kafka, bus := startKafka(sites...), &cluster{t: t}

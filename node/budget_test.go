@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/health/production"
+	"github.com/streambus/streambus/internal/system/resources"
 )
 
 func TestBudgetSizesTheFetchSessionCache(t *testing.T) {
@@ -55,9 +57,25 @@ func TestFlushSchedulerIntervalOnlyShortensTheInterval(t *testing.T) {
 		"log.flush.scheduler.interval.ms=20 log.flush.interval.ms=1000": time.Second,
 	} {
 		cfg, _, err := config.Load(config.Sources{Set: strings.Fields(settings)})
-		noErrors(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 		if got := flushInterval(cfg); got != want {
 			t.Errorf("%q: the interval is %v, want %v", settings, got, want)
+		}
+	}
+}
+
+func TestProductionChecksBudget(t *testing.T) {
+	for _, c := range []struct {
+		memory      resources.Memory
+		files, want int
+	}{{512 << 20, 16384, 0}, {511 << 20, 16383, 1}, {2 << 30, 1024, 1}} {
+		b := budget{memory: c.memory, system: resources.Limits{Cgroup: 1 << 30, Machine: 8 << 30}, descriptors: resources.Descriptors{Limit: c.files}}
+		result := production.NewNode("")
+		b.checkProduction(result)
+		if len(result.Findings[production.Memory]) != c.want || len(result.Findings[production.OpenFiles]) != c.want {
+			t.Errorf("%+v: %v", c, result.Findings)
 		}
 	}
 }

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// defaultCatchUpTimeout limits how long catchUp delays a request for a topic or leader that this node does not know
+// DefaultCatchUpTimeout limits how long catchUp delays a request for a topic or leader that this node does not know
 // yet. The client's connection handles no other request meanwhile.
-const defaultCatchUpTimeout = 100 * time.Millisecond
+const DefaultCatchUpTimeout = 100 * time.Millisecond
 
 // catchUp returns when this node has applied all metadata that was committed before the call, or after a timeout. A client may learn
 // of a new leader from another node before the new leader itself does. If the new leader rejected its request, the client would back off
 // (franz-go: 250 ms).
 func (n *Node) catchUp(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, n.o.catchUpTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.o.CatchUpTimeout)
 	defer cancel()
 	n.catchUps.Wait(ctx)
 }

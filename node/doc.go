@@ -24,6 +24,7 @@
 //   - internal/replicacheck compares and repairs replicas, on command and in the background.
 //   - internal/stall detects stalled disks, hands over the node's roles, and bounds the steps of a shutdown.
 //   - internal/startup serves the admin port during startup.
+//   - internal/clustertest has the tests of whole nodes and clusters, which reach a node's components through inspect.go.
 //   - internal/quorumtest is a controller without Raft, for component tests.
 //   - internal/uptimetest ages a whole cluster in virtual time. internal/storehook gives its nodes object stores in memory.
 package node

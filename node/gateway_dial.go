@@ -19,7 +19,7 @@ const localFetchBufferBytes = 2 << 20
 
 // dialGateway implements broker.Gateway.Dial.
 func (n *Node) dialGateway(id int32, client security.Client, fetches bool) (net.Conn, error) {
-	if fetches && id == n.settings.nodeID && !n.o.noSocketPairs {
+	if fetches && id == n.settings.nodeID && !n.o.NoSocketPairs {
 		clientEnd, serverEnd, err := env.SocketPair()
 		if err != nil {
 			return nil, err

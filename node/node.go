@@ -54,10 +54,12 @@ type Options struct {
 	// QuorumTimeout limits each wait of Start for the metadata quorum, unless Config sets server.max.startup.time.ms or
 	// initial.broker.registration.timeout.ms. Zero means no limit.
 	QuorumTimeout time.Duration
+	// CatchUpTimeout limits how long a request waits for metadata that the node lacks. Zero selects DefaultCatchUpTimeout.
+	CatchUpTimeout time.Duration
+	// NoSocketPairs is for tests in virtual time, which does not advance while a goroutine waits on a socket.
+	NoSocketPairs bool
 
-	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
-	linkNet        env.Net       // Env.Net without the budget of the connections within the cluster
-	noSocketPairs  bool          // for tests in virtual time, which does not advance while a goroutine waits on a socket
+	linkNet env.Net // Env.Net without the budget of the connections within the cluster
 	// starting is the context of Start, which interrupts the recovery of the logs. It lacks server.max.startup.time.ms, because an index
 	// rebuild that exceeded that limit would start over forever.
 	starting context.Context
@@ -140,7 +142,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 		return nil, err
 	}
 	o.starting = ctx
-	o.catchUpTimeout = cmp.Or(o.catchUpTimeout, defaultCatchUpTimeout)
+	o.CatchUpTimeout = cmp.Or(o.CatchUpTimeout, DefaultCatchUpTimeout)
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
 	o.linkNet = o.Env.Net
 	o.Env.Net = set.budget.descriptors.Cluster.Dialer(o.Env.Net)
@@ -162,7 +164,7 @@ func start(ctx context.Context, o Options) (*Node, error) {
 	n.space = diskspace.NewSet(n.o.Env, n.log, reserveBytes(o.Config), own.allDirs()...)
 	n.o.Env.FS = n.space.FS(diskspace.Essential)
 	n.catchUps = coalesce.Group{Go: n.running.Go, Work: func() {
-		ctx, cancel := context.WithTimeout(n.ctx, o.catchUpTimeout)
+		ctx, cancel := context.WithTimeout(n.ctx, o.CatchUpTimeout)
 		defer cancel()
 		if err := n.syncMetadata(ctx); err != nil && n.ctx.Err() == nil {
 			n.log.Debug("timed out catching up with the controller's metadata", "error", err)

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// node/metrics_incidents_test.go has the incidents that whole nodes can stage.
+// node/internal/clustertest/metrics_incidents_test.go has the incidents that whole nodes can stage.
 
 func scrapeWith(m *Metrics, query string) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()

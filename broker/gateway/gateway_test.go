@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Whole gateways are tested on three nodes, in package node.
+// Whole gateways are tested on three nodes, in node/internal/clustertest.
 
 func TestMergedResponseEqualsThatOfOneBroker(t *testing.T) {
 	response := func(req kmsg.Request) kmsg.Response {

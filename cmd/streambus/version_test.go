@@ -102,5 +102,5 @@ func TestEveryEarlierReleaseIsChecked(t *testing.T) {
 	}
 	newest := rows[0]
 	expectInFile(t, "Makefile", "\nAPI_RELEASE := "+newest[2]+"\n")
-	expectInFile(t, "node/release_test.go", fmt.Sprintf("{%q, %q,", newest[1], newest[2]))
+	expectInFile(t, "node/internal/clustertest/release_test.go", fmt.Sprintf("{%q, %q,", newest[1], newest[2]))
 }

@@ -92,6 +92,7 @@ var outside = map[string]string{
 	"internal/testing/docfigure":    "it is for tests only",
 	"internal/testing/faultynet":    "it is for tests only",
 	"internal/testing/steppedclock": "it is for tests only",
+	"node/internal/clustertest":     "it is tests only",
 	"node/internal/uptimetest":      "it is tests only",
 	"node/internal/quorumtest":      "it is for tests only",
 	"internal/testing/selecttests":  "the Makefile runs it",
