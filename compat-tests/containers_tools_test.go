@@ -67,7 +67,7 @@ func commandsPrintWhatKafkasPrint(t *testing.T, e *engine) {
 		command, stdin, _ := strings.Cut(strings.TrimSpace(line), " <<< ")
 		said := run(strings.Fields(command), stdin+"\n")
 		if strings.Contains(command, "api-versions") {
-			said.out, _, _ = strings.Cut(said.out, "\n") // docs/compatibility.md has the versions
+			said.out, _, _ = strings.Cut(said.out, "\n") // TestAdvertisedRanges checks the versions
 		}
 		fmt.Fprintf(&out, "> %s\n%s\n", command, strings.TrimSpace(leftOutOfCommands.ReplaceAllString(plainOutput(said), "")))
 		pauseForKafka(150 * time.Millisecond)

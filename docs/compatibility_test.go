@@ -67,39 +67,6 @@ func TestCompatibilityRowsHaveTests(t *testing.T) {
 	}
 }
 
-func TestCompatibilityListsTheVersionsServed(t *testing.T) {
-	served := servedRanges(t, "../broker/apis.go")
-	pattern := regexp.MustCompile(`^\| ([0-9]+) \| [A-Za-z]+ \| ([^|]+) \|$`)
-	listed := map[int]string{}
-	for i, line := range strings.Split(read(t, "compatibility.md"), "\n") {
-		m := pattern.FindStringSubmatch(line)
-		if m == nil {
-			continue
-		}
-		key, _ := strconv.Atoi(m[1])
-		if _, twice := listed[key]; twice {
-			t.Errorf("line %d: key %d a second time", i+1, key)
-		}
-		listed[key] = strings.TrimSpace(m[2])
-	}
-	if len(listed) < 70 {
-		t.Errorf("%d keys listed", len(listed))
-	}
-	for key, text := range listed {
-		want := "not yet"
-		if r, ok := served[key]; ok {
-			want = r
-		}
-		if text != want {
-			t.Errorf("key %d: listed as %q, broker/apis.go says %q", key, text, want)
-		}
-		delete(served, key)
-	}
-	for key := range served {
-		t.Errorf("key %d is served, but not listed", key)
-	}
-}
-
 func readRows(t *testing.T) []row {
 	t.Helper()
 	var rows []row
@@ -190,45 +157,4 @@ func isTest(name string) bool {
 	return slices.ContainsFunc([]string{"Test", "Fuzz"}, func(prefix string) bool {
 		return strings.HasPrefix(name, prefix) && len(name) > len(prefix)
 	})
-}
-
-// servedRanges reads the rows {key: 0, minVersion: 0, maxVersion: 13...} of the broker's table as "0-13".
-func servedRanges(t *testing.T, name string) map[int]string {
-	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := map[int]string{}
-	ast.Inspect(file, func(n ast.Node) bool {
-		lit, ok := n.(*ast.CompositeLit)
-		if !ok {
-			return true
-		}
-		fields := map[string]int{}
-		for _, element := range lit.Elts {
-			if kv, ok := element.(*ast.KeyValueExpr); ok {
-				number, isNumber := kv.Value.(*ast.BasicLit)
-				field, isField := kv.Key.(*ast.Ident)
-				if isNumber && isField && number.Kind == token.INT {
-					fields[field.Name], _ = strconv.Atoi(number.Value)
-				}
-			}
-		}
-		if most, ok := fields["maxVersion"]; ok {
-			served[fields["key"]] = versions(fields["minVersion"], most)
-		}
-		return true
-	})
-	if len(served) == 0 {
-		t.Fatalf("no rows in %s", name)
-	}
-	return served
-}
-
-func versions(least, most int) string {
-	if least == most {
-		return fmt.Sprint(least)
-	}
-	return fmt.Sprintf("%d-%d", least, most)
 }

@@ -13,7 +13,7 @@ import (
 
 var update = flag.Bool("update", false, "regenerate the table of findings and alerts in health.md")
 
-const findingsHeader = "| Finding and alert | Severity | Condition and remedy |\n|---|---|---|\n"
+const findingsHeader = "| Finding and alert | Severity | Details |\n|---|---|---|\n"
 
 // findingsTable has a row for each health check, and for each alert that belongs to no check. The last column keeps its text from the
 // old table, because the manual adds thresholds and links. A new row starts with the text that the product prints.

@@ -18,7 +18,13 @@ const (
 	firstScreen   = 24
 )
 
-const maxReadmeWords = 800
+const (
+	maxReadmeWords = 800
+	maxManualWords = 72_000
+)
+
+// generatedPages do not count towards maxManualWords.
+var generatedPages = []string{"cli.md", "configuration.md", "metrics.md"}
 
 // codeGuides are the pages that lead through the code. They name files by their paths from the repository's root.
 var codeGuides = []string{
@@ -66,6 +72,18 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 		if !strings.Contains(first, what) {
 			t.Errorf("README.md's first %d lines do not have %q", firstScreen, what)
 		}
+	}
+}
+
+func TestManualIsShort(t *testing.T) {
+	words := 0
+	for _, page := range glob(t, "*.md") {
+		if !slices.Contains(generatedPages, page) {
+			words += len(strings.Fields(read(t, page)))
+		}
+	}
+	if words > maxManualWords {
+		t.Errorf("the pages in docs/ that are not generated have %d words, more than %d: cut a passage that another page or an error message repeats", words, maxManualWords)
 	}
 }
 
