@@ -8,10 +8,10 @@ package broker
 //   - Batches are sent from the log unchanged. The response lists the acquired offset ranges separately. After a
 //     redelivery backoff, a batch may be reduced to the acquired records.
 //   - The response is delayed until records are available or max.wait.ms has passed, and until the acknowledgements are
-//     persisted.
+//     persisted. In a group that is ordered by key, the acquisitions are persisted too.
 //   - A request that renews locks acquires no records, because waiting for them would defeat the renewal.
 //   - A member has one session per node, or per virtual broker. When the session or its connection ends, the member's
-//     acquired records are released.
+//     acquired records are released, unless its group is ordered by key.
 //   - At the session limit, the member gets SHARE_SESSION_LIMIT_REACHED after max.wait.ms.
 
 import (
@@ -61,6 +61,9 @@ func handleShareFetch(server *Server, r *request) {
 		return
 	}
 	f.first, f.last = req.ShareSessionEpoch == firstShareEpoch, req.ShareSessionEpoch == lastShareEpoch
+	if f.last && s.deliveries.Options(key.group).OrderByKey {
+		s.keepLocks(f.session)
+	}
 	if !f.last {
 		var fits bool
 		if f.partitions, fits = s.update(f.session, named, forgotten(req)); !fits {
@@ -76,6 +79,7 @@ func handleShareFetch(server *Server, r *request) {
 		f.maxWait = 0
 	}
 	r.releaseFrame()
+	f.parts.Store(int32(len(acks)) + 2)
 	f.acks = s.acknowledge(r, s.quorum.Image(), f.session, acks, ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}, f.partDone)
 	f.begin()
 }

@@ -65,6 +65,7 @@ var shareRows = map[string]string{
 	"ClientResponses": "Responses to clients", "ReplicaResponses": "Responses to followers", "Cleaner": "Log cleaner", "IndexCache": "Index cache",
 	"CopyBuffer": "Reclamation and sorting", "RecentData": "Recent WAL data", "TierCache": "Indexes of tiered data", "Iceberg": "Iceberg topics",
 	"Diskless": "Diskless topics", "TierChunks": "Downloaded tiered records", "Backup": "Backup uploads", "ClientList": "List of clients",
+	"KeyOrder": "Keys of ordered share groups",
 }
 
 // otherMethods are divided among the request classes, or are no shares.
@@ -92,6 +93,7 @@ func TestSharesAddUpToTheDocumentedTotals(t *testing.T) {
 	shares := sharesOf(t, budget)
 	features := map[string]string{
 		"Recent WAL": "direct", "tiered": "tiered", "Iceberg": "iceberg", "gateway": "gateway", "iskless": "diskless", "Backup": "backup",
+		"ordered": "ordered",
 	}
 	sums := map[string]int64{}
 	for name, bytes := range shares {

@@ -373,10 +373,18 @@ func (q *testQuorum) Submit(_ context.Context, c controller.Command) (any, error
 		c = r.Randomize(env.System().Rand.Read)
 	}
 	result := q.machine.Step(q.clock.Now(), controller.Input{Ticket: 1, Command: c})
-	before := q.machine.Image()
-	image, changes, err := before.ApplyBatch(before.LastIndex()+1, 1, before.Batch(1, result.Records).Encode(nil))
-	if err != nil {
+	if err := q.commit(result.Records); err != nil {
 		return nil, err
+	}
+	return result.Replies[0].Value, result.Replies[0].Err
+}
+
+// commit applies events. mu is held.
+func (q *testQuorum) commit(events []controller.Event) error {
+	before := q.machine.Image()
+	image, changes, err := before.ApplyBatch(before.LastIndex()+1, 1, before.Batch(1, events).Encode(nil))
+	if err != nil {
+		return err
 	}
 	q.machine.Committed(image)
 	q.imageMu.Lock()
@@ -385,7 +393,7 @@ func (q *testQuorum) Submit(_ context.Context, c controller.Command) (any, error
 	for _, w := range q.watchers {
 		w(image, changes)
 	}
-	return result.Replies[0].Value, result.Replies[0].Err
+	return nil
 }
 
 func (q *testQuorum) Image() *controller.Image {

@@ -142,7 +142,7 @@ func TestIsolatedRetriesAlternateWithNewRecords(t *testing.T) {
 		}
 		b.awaitBackoffs("")
 		producer.mustProduce("t", 0, "new")
-		for _, want := range []string{"0: 0-0/3 [a b c]", "0: 3-3/1 [new]", "0: 1-1/3 [a b c]", "0: 2-2/3 [a b c]"} {
+		for _, want := range []string{"0: 0-0/3 [a]", "0: 3-3/1 [new]", "0: 1-1/3 [b]", "0: 2-2/3 [c]"} {
 			anna.wants(anna.await(), want)
 		}
 	})
@@ -235,7 +235,7 @@ func TestDeletedRecordsStopWaiting(t *testing.T) {
 		_, err := b.partition("t", 0).DeleteRecords(2)
 		must(t, err)
 		b.endBackoffs()
-		anna.wants(anna.await(), "0: 2-2/2 [c d]")
+		anna.wants(anna.await(), "0: 2-2/2 [c]")
 		anna.acknowledge(2, "1")
 		req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
 		if p := roundTrip[*kmsg.DescribeShareGroupOffsetsResponse](producer, req).Groups[0].Topics[0].Partitions[0]; p.StartOffset != 4 || p.Lag != 0 {

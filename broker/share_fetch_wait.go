@@ -36,7 +36,7 @@ type shareFetch struct {
 	minBytes   int
 	maxWait    time.Duration
 	acks       []shareAck
-	parts      atomic.Int32 // unfinished acknowledgements, plus one for the fetch; see partDone
+	parts      atomic.Int32 // the unfinished writes, plus one for the fetch and one for begin
 
 	mu       sync.Mutex // held while records are acquired; guards the fields below until the fetch has finished
 	finished bool
@@ -58,8 +58,7 @@ type waitingShare struct {
 	part *partition.Partition
 }
 
-// partDone is called when an acknowledgement or the fetch has finished, and responds after the last of them. parts
-// starts at 0 and may go negative, because parts can finish before begin adds their total.
+// partDone is called when one of parts has finished, and responds after the last of them.
 func (f *shareFetch) partDone() {
 	if f.parts.Add(-1) == 0 {
 		f.respond()
@@ -82,9 +81,7 @@ func (f *shareFetch) begin() {
 		}
 	}
 	f.mu.Unlock()
-	if f.parts.Add(int32(len(f.acks))+1) == 0 {
-		f.respond()
-	}
+	f.partDone()
 }
 
 // register adds the waiter to the partitions. acquire adds it to their share state.
@@ -149,6 +146,20 @@ func (f *shareFetch) finish() {
 	}
 	if f.waiting = nil; f.timer != nil {
 		f.timer.Stop()
+	}
+	for i := range f.results {
+		if g := &f.results[i]; g.Stored != nil {
+			f.parts.Add(1)
+			go f.awaitStored(g)
+		}
+	}
+	f.partDone()
+}
+
+// awaitStored withholds records if their acquisition cannot be stored. That is no error: the member fetches again.
+func (f *shareFetch) awaitStored(g *shareResult) {
+	if <-g.Stored != nil {
+		g.Got = leader.Got{Read: g.Read}
 	}
 	f.partDone()
 }

@@ -145,6 +145,14 @@ func (s *shareServer) next(c *conn, key shareSessionKey, several bool, epoch int
 	return session, nil
 }
 
+// keepLocks makes a session that a ShareFetch closes end like a lost one. Java closes a session that has no partitions left in this way, even
+// while its application processes records from it.
+func (s *shareServer) keepLocks(session *shareSession) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	session.closing = false
+}
+
 // anySession returns one of a member's several sessions, for a ShareAcknowledge. That request does not tell for which virtual broker it
 // is, so it cannot end a session. It only marks them all as closing, and the gateway closes the connections of the right ones.
 func (s *shareServer) anySession(key shareSessionKey, closes bool) (*shareSession, error) {

@@ -23,6 +23,9 @@ const PackingLevel = 9
 // LagObjectiveLevel is the first level with the objectives of groups.
 const LagObjectiveLevel = 9
 
+// KeyOrderLevel is the first level with share groups that are ordered by key. An earlier release would deliver their records in any order.
+const KeyOrderLevel = 9
+
 // configLevels has the first level of streambus.version at which every release accepts a dynamic config. After a rollback, an earlier
 // release would ignore the config, and might reject all other changes of its resource, or replace all configs of a topic with the defaults.
 //
@@ -92,6 +95,7 @@ var configLevels = map[ConfigKind]map[string]int16{
 		"share.redelivery.backoff.max.ms":           DeliveryDelayLevel,
 		"share.redelivery.backoff.ms":               DeliveryDelayLevel,
 		"lag.objective.ms":                          LagObjectiveLevel,
+		config.OrderingKey:                          KeyOrderLevel,
 	},
 }
 

@@ -27,6 +27,7 @@ func (n *Node) newShareParts() (g groupParts) {
 	g.deliveries = &shareleader.Leader{Clock: n.o.Env.Clock, State: g.state, Logger: n.log, Options: func(group string) shareleader.Options {
 		return shareleader.OptionsOf(c, image(), group)
 	}}
+	g.deliveries.KeyBytes = n.settings.budget.memory.KeyOrder()
 	g.deliveries.Send = (&deadletter.Sender{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Config: c, Image: image, Peers: n.peers, Partitions: n.manager, Submit: n.quorum.Submit, Ending: n.ctx,
 		Logger: n.log, Written: n.metrics.DeadLetters,

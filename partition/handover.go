@@ -135,6 +135,7 @@ type partitionHandover struct {
 	end      kafkaproto.Offset // -1 until all accepted appends are in the log; acks=0 keeps moving the log's end
 	progress kafkaproto.Offset
 	slowDisk bool
+	workWait time.Duration // how long it has waited for the WorkGate
 }
 
 // handOver responds with the choices as they are made. If the request names no successors, it responds once.
@@ -174,8 +175,8 @@ func (m *Manager) handOver(ctx context.Context, req handover.Request, respond fu
 func (r *handoverRun) poll(h *partitionHandover, canceled bool) (_ handover.Choice, decided bool) {
 	now := r.m.elapsed()
 	waited := now - r.began
-	progress := handoverProgress{optional: h.Optional, waited: waited, overdue: waited >= r.limit || canceled}
-	progress.stalled = now-r.lastProgress >= r.limit/stalledShare && len(h.Successors) > 0 || h.slowDisk && waited >= slowDiskHandoverWait
+	progress := handoverProgress{optional: h.Optional, waited: waited - h.workWait, overdue: waited >= r.limit || canceled}
+	progress.stalled = now-max(r.lastProgress, r.began+h.workWait) >= r.limit/stalledShare && len(h.Successors) > 0 || h.slowDisk && waited >= slowDiskHandoverWait
 	if h.p == nil {
 		p, err := r.m.Partition(kafkaproto.TopicPartition{Topic: h.TopicID(), Partition: kafkaproto.PartitionID(h.Partition.Partition)})
 		if err != nil {
@@ -183,7 +184,15 @@ func (r *handoverRun) poll(h *partitionHandover, canceled bool) (_ handover.Choi
 		}
 		h.p = p
 		h.slowDisk = slices.ContainsFunc(r.m.SlowDisks(), func(d SlowDisk) bool { return d.Outlier && d.Dir == p.Dir() })
+		p.Work.addClosers(1)
+	}
+	if h.state == nil {
+		if !canceled && h.awaitsWork(waited, r.limit) {
+			h.workWait = waited
+			return handover.Choice{}, false
+		}
 		began := h.begin()
+		h.p.Work.addClosers(-1)
 		if !began {
 			return handover.Choice{Successor: handover.NoSuccessor}, true
 		}

@@ -41,6 +41,7 @@ type Partition struct {
 	references      diskless.ReferenceSearch
 	foundReferences atomic.Bool // the result of the last search for stray references
 	verifications   verifications
+	Work            WorkGate     // delays a planned change of the leader (handover_work.go)
 	Gate            DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
 	Hold            TableHold    // keeps records until the Iceberg table has them (hold.go)
 	backup          backupState

@@ -78,7 +78,7 @@ func (m *Manager) newPartition(id kafkaproto.TopicPartition, at logLocation, t *
 		writtenEnd:        ends.Written, claim: claimState{end: ends.Written, idleLimit: minClaimIdle, noted: m.claims.note.hadAtStart(id)},
 	}
 	p.verifications.p = p
-	p.Gate.p = p
+	p.Gate.p, p.Work.p = p, p
 	p.mayLackTombstones.Store(m.corruption.uncleanStart && ends.Start < ends.Written)
 	p.location.Store(&at)
 	p.topic.Store(t)

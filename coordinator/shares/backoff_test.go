@@ -73,7 +73,7 @@ func (q *queue) failOver() {
 func (q *queue) reload(previous *delivery.Delivery) {
 	state := q.stored()
 	q.d = delivery.New(q.o, &state)
-	q.d.ResumeBackoff(q.now, previous)
+	q.d.Resume(q.now, previous)
 }
 
 // fetch acquires records as package leader does, one batch at a time.

@@ -80,8 +80,8 @@ type Batch struct {
 	Count       int16 // delivery count
 }
 
-// DeliveryState is the state of a record, with Kafka's values (RecordState). Acquired is never persisted. Package
-// delivery explains the transitions.
+// DeliveryState is the state of a record, with Kafka's values (RecordState). Only a group that is ordered by key
+// persists Acquired. Package delivery explains the transitions.
 type DeliveryState int8
 
 // The delivery states of a record.

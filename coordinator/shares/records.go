@@ -18,6 +18,10 @@ const (
 	updateKey   = 1 // ShareUpdate: a change since the snapshot
 )
 
+// tagAcquired is an empty field of a batch that is Acquired. Its state is written as Available: after a rollback, Kafka would never
+// release the lock.
+const tagAcquired = 10000
+
 func recordKey(version int16, k *Key) []byte {
 	b := kbin.AppendString(kbin.AppendInt16(make([]byte, 0, 24+len(k.Group)), version), k.Group)
 	return kbin.AppendInt32(kbin.AppendUuid(b, k.Topic), k.Partition)
@@ -69,9 +73,16 @@ func (x *Change) changeFields(c *format.Coder) {
 	format.Array(c, &x.Batches, func(c *format.Coder, b *Batch) {
 		c.Int64((*int64)(&b.First))
 		c.Int64((*int64)(&b.Last))
-		c.Int8((*int8)(&b.State))
+		state, acquired := b.State, b.State == Acquired
+		if acquired {
+			state = Available
+		}
+		c.Int8((*int8)(&state))
 		c.Int16(&b.Count)
-		c.Tags()
+		c.Tags(format.Tag{Number: tagAcquired, Set: acquired, Fields: func(*format.Coder) { acquired = true }})
+		if b.State = state; acquired {
+			b.State = Acquired
+		}
 	})
 	c.Tags(format.Tag{Number: 0, Set: x.CompleteCount != -1, Fields: func(c *format.Coder) { c.Int32(&x.CompleteCount) }})
 }

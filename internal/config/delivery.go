@@ -8,6 +8,12 @@ import (
 // DeliveryDelayKey is the config of a delayed topic.
 const DeliveryDelayKey = "delivery.delay.ms"
 
+// OrderingKey is the config of a share group that is ordered by key.
+const OrderingKey = "share.ordering.mode"
+
+// OrdersByKey reports whether a group's configs order its deliveries by key.
+func OrdersByKey(set map[string]string) bool { return GroupText(set, OrderingKey) == "key" }
+
 const (
 	backoffKey    = "share.redelivery.backoff.ms"
 	maxBackoffKey = "share.redelivery.backoff.max.ms"

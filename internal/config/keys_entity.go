@@ -21,6 +21,8 @@ var groupConfigKeys = []Key{
 	{Name: "share.heartbeat.interval.ms", Type: Int, Default: "5000", Valid: atLeast(1)},
 	{Name: "share.isolation.level", Type: String, Default: "read_uncommitted", Valid: oneOf{"read_committed", "read_uncommitted"},
 		Doc: "Whether a share group receives records of uncommitted transactions."},
+	{Name: OrderingKey, Type: String, Default: "none", Valid: oneOf{"none", "key"}, Meaning: Own,
+		Doc: "With key, a share group receives a record only after the earlier records with its key in that partition are finished."},
 	{Name: "share.partition.max.record.locks", Type: Int, Default: "2000", Valid: atLeast(100)},
 	{Name: "share.record.lock.duration.ms", Type: Int, Default: "30000", Valid: atLeast(1000)},
 	{Name: "share.redelivery.backoff.max.ms", Type: Int, Default: "900000", Valid: atLeast(1), Meaning: Own,

@@ -125,6 +125,12 @@ func (c *changes) configs(kind controller.ConfigKind, name string) {
 			}
 			continue
 		}
+		if key == config.OrderingKey {
+			if config.OrdersByKey(is) {
+				c.commands = append(c.commands, "# Kafka has no "+key+", and delivers the records of "+strconv.Quote(name)+" in any order.")
+			}
+			continue
+		}
 		if k, known := config.LookupTopic(key); known && kind == controller.TopicConfig && k.Meaning == config.Own {
 			continue
 		}

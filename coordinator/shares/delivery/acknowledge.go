@@ -138,7 +138,9 @@ func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 	for i := range spans {
 		switch s := &spans[i]; t {
 		case Renew:
-			s.lockExpiry = now.Add(d.o.LockFor)
+			if s.lockExpiry = now.Add(d.o.LockFor); d.keys != nil {
+				d.storeLock(s)
+			}
 			continue
 		case Accept:
 			d.transition(s, shares.Acknowledged, 0)
@@ -155,12 +157,18 @@ func (d *Delivery) apply(now time.Time, r Taken, t AckType) bool {
 		}
 		spans[i].pendingWrite = d.nextWrite
 	}
-	return t != Renew && len(spans) > 0
+	return (t != Renew || d.keys != nil) && len(spans) > 0
 }
 
 // Release releases all records that a member has acquired. That takes effect when the write with the returned number
-// succeeds. The number is 0 if the member had no records. Kafka: SharePartition.releaseAcquiredRecords.
-func (d *Delivery) Release(member string) (write int64) { return d.release(member, false) }
+// succeeds. The number is 0 if the member had no records, or keeps them because the group is ordered. Kafka:
+// SharePartition.releaseAcquiredRecords.
+func (d *Delivery) Release(member string) (write int64) {
+	if d.keys != nil {
+		return 0
+	}
+	return d.release(member, false)
+}
 
 // HandBack is Release for a member that has closed its session. Its records have not failed, so they do not back off.
 func (d *Delivery) HandBack(member string) (write int64) { return d.release(member, true) }

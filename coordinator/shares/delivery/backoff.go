@@ -31,7 +31,10 @@ const maxJitter = math.MaxUint8
 const maxKafkaRanges = 10_000
 
 // parks reports whether available records are parked. After a backoff was removed, that continues until none is left.
-func (d *Delivery) parks() bool { return d.o.Backoff > 0 || d.waiting.records > 0 }
+func (d *Delivery) parks() bool { return d.o.Backoff > 0 || d.waiting.records > 0 || d.keys != nil }
+
+// firstParked returns the lowest parked offset, or the maximum offset if there is none.
+func (d *Delivery) firstParked() kafkaproto.Offset { return min(d.waiting.first(), d.blocked.first()) }
 
 // beginBackoff delays a span if it has just become available. The jitter is a multiplicative hash of the time alone:
 // records that fail together are due together, and one read of their batch serves them all.
@@ -50,7 +53,11 @@ func (d *Delivery) park(s *span) {
 	if !s.backoff.since.IsZero() {
 		e.due = d.waiting.relative(s.backoff.since) + e.delay(&d.o)
 	}
-	d.waiting.add(e)
+	if d.keys != nil {
+		d.parkByKey(e)
+	} else {
+		d.waiting.add(e)
+	}
 	*s = span{first: s.first, last: s.last, state: shares.Archived}
 }
 
@@ -59,7 +66,12 @@ func (d *Delivery) unpark(first, last kafkaproto.Offset) {
 	if d.waiting.records == 0 || first >= d.end {
 		return
 	}
-	for _, e := range d.waiting.remove(first, last, func(e *entry) bool { return e.due == ended }) {
+	d.restore(d.waiting.remove(first, last, func(e *entry) bool { return e.due == ended }))
+}
+
+// restore makes records that are no longer parked available spans.
+func (d *Delivery) restore(entries []entry) {
+	for _, e := range entries {
 		spans := d.between(e.first, e.last)
 		for i := range spans {
 			s := &spans[i]
@@ -71,14 +83,23 @@ func (d *Delivery) unpark(first, last kafkaproto.Offset) {
 // Backlog returns the number of records that wait outside the in-flight window for a redelivery, whether or not they
 // are due. If it has reached MaxWaiting, full is true, and no new records are acquired.
 func (d *Delivery) Backlog() (records int64, full bool) {
-	return d.waiting.records, d.o.MaxWaiting > 0 && d.waiting.records >= int64(d.o.MaxWaiting)
+	if records = d.waiting.records; d.keys != nil {
+		records -= d.waiting.undelivered
+	}
+	return records, d.o.MaxWaiting > 0 && records >= int64(d.o.MaxWaiting)
+}
+
+// admitsNew reports whether Take may acquire records from the end offset on. In an ordered group, only Index adds records.
+func (d *Delivery) admitsNew() bool {
+	_, full := d.Backlog()
+	return !full && d.keys == nil
 }
 
 // storeAcquisition stores a span that was just acquired as if it had been released. The next leader then applies the backoff even if this one
 // fails before it can store the release or the expiry. Any outcome supersedes this state in the coordinator. The last permitted delivery is not
 // counted, so a failover alone never exhausts the delivery limit.
 func (d *Delivery) storeAcquisition(s *span) {
-	if d.o.Backoff > 0 {
+	if d.o.Backoff > 0 && d.keys == nil {
 		count := int16(min(int(s.count), d.o.MaxDeliveries-1))
 		d.queueWrite(shares.Batch{First: s.first, Last: s.last, State: shares.Available, Count: count})
 	}
@@ -107,10 +128,9 @@ func (d *Delivery) repeatWrite(failed []shares.Batch) {
 	}
 }
 
-// ResumeBackoff restores the backoffs after New. previous is the Delivery that stored the state, whose backoffs
-// continue. If it is nil, as after a failover, they restart with the largest jitter, so that none ends earlier than it
-// would have.
-func (d *Delivery) ResumeBackoff(now time.Time, previous *Delivery) {
+// resumeBackoff restores the backoffs. Those that previous does not know restart with the largest jitter, so that none
+// ends earlier than it would have.
+func (d *Delivery) resumeBackoff(now time.Time, previous *Delivery) {
 	if d.o.Backoff == 0 {
 		return
 	}
@@ -121,11 +141,17 @@ func (d *Delivery) ResumeBackoff(now time.Time, previous *Delivery) {
 	}
 	d.waiting.origin = known.origin
 	since := d.waiting.relative(now)
-	d.waiting.list.Edit(0, math.MaxInt64, func(loaded []entry) []entry {
+	parked := &d.waiting
+	if d.keys != nil {
+		parked = &d.blocked
+	}
+	parked.list.Edit(0, math.MaxInt64, func(loaded []entry) []entry {
 		resumed := make([]entry, 0, len(loaded))
 		for _, e := range loaded {
 			e.jitter = maxJitter
-			e.due = since + e.delay(&d.o)
+			if d.keys == nil || e.count > 0 { // the others have waited for their keys, and have not failed
+				e.due = since + e.delay(&d.o)
+			}
 			for k := range known.list.From(e.first) {
 				if k.first > e.last {
 					break
@@ -145,7 +171,7 @@ func (d *Delivery) ResumeBackoff(now time.Time, previous *Delivery) {
 		}
 		return resumed
 	})
-	d.waiting.expire(now)
+	parked.update(since, func(e *entry) { e.due = ended })
 }
 
 // Waiting returns the number of records whose backoff ends after now, and the earliest of those ends.

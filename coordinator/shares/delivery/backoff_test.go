@@ -67,8 +67,8 @@ func TestBackoffIsJitteredAndNeverShorterAfterAReload(t *testing.T) {
 		distinct[due.Sub(now)] = true
 
 		failover, resumed := New(backoffOptions, stored), New(backoffOptions, stored)
-		failover.ResumeBackoff(now, nil)
-		resumed.ResumeBackoff(now.Add(time.Second/2), d)
+		failover.Resume(now, nil)
+		resumed.Resume(now.Add(time.Second/2), d)
 		if failover.NextExpiry().Before(due) || !resumed.NextExpiry().Equal(due) {
 			t.Fatalf("due at %v; after a failover %v; resumed %v", due, failover.NextExpiry(), resumed.NextExpiry())
 		}
@@ -94,7 +94,7 @@ func TestAcquiredRecordBacksOffAfterAFailover(t *testing.T) {
 		}
 		stored, _ := d.TakeWrite()
 		d = New(backoffOptions, &shares.State{Batches: stored.Batches})
-		d.ResumeBackoff(now, nil)
+		d.Resume(now, nil)
 		if got := acquireUpTo(d, now.Add(minBackoff-1), 0); len(got) > 0 {
 			t.Fatalf("delivered early after failover %d: %v", i+1, got)
 		}

@@ -19,6 +19,7 @@ type Options struct {
 	Backoff       time.Duration // share.redelivery.backoff.ms; 0 disables the backoff
 	MaxBackoff    time.Duration // share.redelivery.backoff.max.ms
 	MaxWaiting    int           // group.share.partition.max.backoff.records; 0 for no limit
+	OrderByKey    bool          // share.ordering.mode=key
 }
 
 // Delivery is the delivery state of one share partition. It is not safe for concurrent use. Kafka: SharePartition.
@@ -27,11 +28,13 @@ type Delivery struct {
 	start, end kafkaproto.Offset
 	spans      []span     // the in-flight records: [start, end), without gaps
 	waiting    waitingSet // the parked records; see backoff.go
+	keys       *keyIndex  // nil unless the group is ordered by key; see keys.go
+	blocked    waitingSet // the parked records that wait for their keys; its times are relative to waiting.origin
 
 	// The remaining fields track persistence. dirty is set if a write is needed, and batches holds its changes.
 	dirty     bool
 	batches   []shares.Batch
-	sent      []shares.Batch // those of the write in flight
+	sent      []shares.Batch // those of the write in flight, including any below its start offset
 	nextWrite int64          // number of the next write, starting at 1
 	writing   bool           // the previous write is in flight
 	// sentStart is the start offset in the latest write, and storedStart that in the latest successful write.
@@ -63,10 +66,13 @@ const (
 	releasedAlone               // as a single record, in a group with a backoff
 )
 
-// New returns a Delivery that resumes from a persisted state, whose Start must not be NoOffset. Kafka:
+// New returns a Delivery with a persisted state, whose Start must not be NoOffset. Resume must follow. Kafka:
 // SharePartition.maybeInitialize.
 func New(o Options, state *shares.State) *Delivery {
 	d := &Delivery{o: o, start: state.Start, end: state.Start, nextWrite: 1, storedStart: state.Start}
+	if o.OrderByKey {
+		d.keys = newKeyIndex(d.start)
+	}
 	available := 0
 	for _, b := range state.Batches {
 		if b.State == shares.Available {
@@ -82,13 +88,22 @@ func New(o Options, state *shares.State) *Delivery {
 			d.spans = d.appendSpan(d.spans, span{first: d.end, last: b.First - 1, firstDeliverySize: int64(b.First - d.end)}, parks)
 		}
 		s := span{first: b.First, last: b.Last, state: b.State, count: b.Count, firstDeliverySize: int64(b.Last-b.First) + 1}
-		if parks && s.first == s.last && !d.hasOneDeliveryLeft(&s) {
+		if s.state == shares.Acquired {
+			d.loadLock(&s)
+		} else if parks && s.first == s.last && !d.hasOneDeliveryLeft(&s) {
 			s.ending = releasedAlone // not stored; if it is wrong, that is corrected before the last delivery
 		}
 		d.spans = d.appendSpan(d.spans, s, parks)
 		d.end = b.Last + 1
 	}
 	return d
+}
+
+// Resume starts the backoffs and locks of the persisted state. previous is the Delivery that stored it, whose times continue. It is nil
+// after a failover.
+func (d *Delivery) Resume(now time.Time, previous *Delivery) {
+	d.resumeBackoff(now, previous)
+	d.resumeLocks(now, previous)
 }
 
 // StoreStart forces a write of the start offset. Without it, the next leader would apply share.auto.offset.reset again,
@@ -104,8 +119,12 @@ func (d *Delivery) Settled() bool {
 func (d *Delivery) SetOptions(o Options) {
 	old := d.o
 	d.o = o
+	if old.OrderByKey != o.OrderByKey {
+		d.switchOrder()
+	}
 	if old.Backoff != o.Backoff || old.MaxBackoff != o.MaxBackoff {
 		d.waiting.reschedule(&old, &o)
+		d.blocked.reschedule(&old, &o)
 		d.coalesce()
 	}
 }
@@ -133,8 +152,7 @@ func (d *Delivery) NextFrom(from kafkaproto.Offset) (first, last kafkaproto.Offs
 		if e, ok := d.waiting.firstEnded(from); ok {
 			return e.first, e.last, true
 		}
-		_, full := d.Backlog()
-		return d.end, d.end, !full
+		return d.end, d.end, d.admitsNew()
 	}
 	for i := range d.spans {
 		if s := &d.spans[i]; s.acquirable() && s.last >= from {
@@ -169,9 +187,14 @@ func (d *Delivery) hasOneDeliveryLeft(s *span) bool { return int(s.count) >= d.o
 // done reports whether the records are in a terminal state that a failed write cannot roll back.
 func (s *span) done() bool { return s.state.Done() && s.pendingWrite == 0 }
 
+// spanAt returns the index of the first span that ends at or after an offset.
+func (d *Delivery) spanAt(at kafkaproto.Offset) int {
+	return sort.Search(len(d.spans), func(i int) bool { return d.spans[i].last >= at })
+}
+
 // splitAt splits the span that contains an offset, so that a span starts there, and returns that span's index.
 func (d *Delivery) splitAt(at kafkaproto.Offset) int {
-	i := sort.Search(len(d.spans), func(i int) bool { return d.spans[i].last >= at })
+	i := d.spanAt(at)
 	if i < len(d.spans) && d.spans[i].first < at {
 		d.spans = slices.Insert(d.spans, i, d.spans[i])
 		d.spans[i].last, d.spans[i+1].first = at-1, at
@@ -208,7 +231,7 @@ func (d *Delivery) appendSpan(spans []span, s span, parks bool) []span {
 	n := len(spans)
 	switch {
 	case n == 0 && s.done():
-		d.start = min(s.last+1, d.waiting.first())
+		d.start = min(s.last+1, d.firstParked())
 		if s.first = d.start; s.first > s.last {
 			return spans
 		}
@@ -233,7 +256,7 @@ func (s *span) canMerge(next *span) bool {
 func (d *Delivery) Expire(now time.Time) bool {
 	changed := false
 	for i := range d.spans {
-		if s := &d.spans[i]; s.state == shares.Acquired && !s.lockExpiry.After(now) {
+		if s := &d.spans[i]; s.locked() && !s.lockExpiry.After(now) {
 			d.transition(s, shares.Available, 0) // takes effect even if it cannot be stored
 			s.member, s.lockExpiry, s.ending = "", time.Time{}, abandoned
 			d.beginBackoff(now, s)
@@ -259,7 +282,7 @@ func (d *Delivery) ExtendLocks(by time.Duration) {
 func (d *Delivery) NextExpiry() (at time.Time) {
 	at = d.waiting.nextDue()
 	for i := range d.spans {
-		if u := d.spans[i].lockExpiry; !u.IsZero() && d.spans[i].state == shares.Acquired && (at.IsZero() || u.Before(at)) {
+		if u := d.spans[i].lockExpiry; !u.IsZero() && d.spans[i].locked() && (at.IsZero() || u.Before(at)) {
 			at = u
 		}
 	}
@@ -271,7 +294,11 @@ func (d *Delivery) StartMoved(to kafkaproto.Offset) {
 	if to <= d.start {
 		return
 	}
-	d.waiting.remove(d.start, to-1, func(*entry) bool { return true })
+	if d.keys != nil {
+		d.dropDeletedKeys(to)
+		return
+	}
+	d.waiting.remove(d.start, to-1, anyEntry)
 	d.spans = slices.Delete(d.spans, 0, d.splitAt(to))
 	d.start, d.end, d.dirty = to, max(d.end, to), true
 	d.coalesce()

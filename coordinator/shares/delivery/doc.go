@@ -36,10 +36,10 @@
 //	A's lock expires                    103-104 are Available; write 3 stores their delivery count
 //	B acquires and accepts 103-104      delivery count 2; write 4 stores the start 110
 //
-// Acquired is never persisted, which keeps writes off the fetch path. After a failover, acquired records are therefore
+// Kafka never persists Acquired, which keeps writes off the fetch path. After a failover, acquired records are therefore
 // Available again with their last persisted delivery count, and delivery is at least once. With a redelivery backoff,
-// acquisitions are written too: see storeAcquisition.
+// acquisitions are written too: see storeAcquisition. A group that is ordered by key stores its locks: see locks.go.
 //
 // Read delivery.go for the state, then take.go for acquisition, acknowledge.go, and store.go for persistence and dead
-// letters. backoff.go and waiting.go add the redelivery backoff.
+// letters. backoff.go and waiting.go add the redelivery backoff, and keys.go, key_index.go and locks.go the order by key.
 package delivery

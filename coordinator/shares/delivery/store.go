@@ -44,8 +44,8 @@ func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
 		return c, false
 	}
 	// The start offset and completed count, assuming that this write succeeds.
-	c.Start = min(d.end, d.waiting.first())
-	incomplete := d.waiting.records
+	c.Start = min(d.end, d.firstParked())
+	incomplete := d.waiting.records + d.blocked.records
 	for i := range d.spans {
 		if s := &d.spans[i]; !s.state.Done() {
 			c.Start = min(c.Start, s.first)
@@ -58,34 +58,42 @@ func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
 			c.Batches = append(c.Batches, b)
 		}
 	}
-	d.batches, d.dirty, d.writing, d.sentStart = d.batches[:0], false, true, c.Start
-	d.sent = c.Batches
+	d.batches, d.sent = d.sent[:0], d.batches
+	d.dirty, d.writing, d.sentStart = false, true, c.Start
 	d.nextWrite++
 	return c, true
 }
 
 // Written reports the result of the write in flight, and returns its number. If it failed, the records that were
-// acknowledged with it revert to Acquired, and any of their locks that have run out in the meantime expire.
+// acknowledged with it revert to Acquired, and any of their locks that have run out in the meantime expire. For ordered groups, see
+// locks.go.
 func (d *Delivery) Written(now time.Time, ok bool) int64 {
 	write := d.nextWrite - 1
-	if d.writing = false; ok {
-		d.storedStart = d.sentStart
-	} else if d.parks() {
+	switch d.writing = false; {
+	case ok:
+		if d.storedStart = d.sentStart; d.keys != nil {
+			d.freeKeys(d.sent)
+		}
+	case d.keys != nil:
+		d.retryWrite(write)
+	case d.parks():
 		d.repeatWrite(d.sent)
 	}
-	d.sent = nil
 	for i := range d.spans {
 		s := &d.spans[i]
 		if s.pendingWrite != write {
 			continue
 		}
-		if s.pendingWrite = 0; ok {
+		switch s.pendingWrite = 0; {
+		case !ok:
+			s.state, s.cause = shares.Acquired, 0
+		case s.state == shares.Acquired: // the member gets the records now
+			s.lockExpiry = now.Add(d.o.LockFor)
+		default:
 			s.member, s.lockExpiry = "", time.Time{}
 			if !s.handedBack {
 				d.beginBackoff(now, s)
 			}
-		} else {
-			s.state, s.cause = shares.Acquired, 0
 		}
 		s.handedBack = false
 	}

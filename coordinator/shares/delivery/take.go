@@ -53,7 +53,7 @@ func (d *Delivery) Take(now time.Time, w *Wanted, taken []Taken) (all []Taken, m
 	t.locks, t.parked = math.MaxInt64, d.parks()
 	if t.parked {
 		t.locks = d.remainingLocks()
-		_, t.full = d.Backlog()
+		t.full = !d.admitsNew()
 	}
 	more = true
 	next := min(max(w.From, d.start), d.end)
@@ -91,7 +91,12 @@ func (d *Delivery) skip(first, last kafkaproto.Offset, cause Cause) {
 	if first > last {
 		return
 	}
-	d.unpark(first, last)
+	if d.keys != nil { // each would cost a read and a write when its turn comes
+		d.restore(d.waiting.remove(first, last, anyEntry))
+		d.restore(d.blocked.remove(first, last, anyEntry))
+	} else {
+		d.unpark(first, last)
+	}
 	spans := d.between(first, min(last, d.end-1))
 	for i := range spans {
 		if s := &spans[i]; s.acquirable() {
@@ -121,7 +126,7 @@ type acquisition struct {
 	apart      bool // see Taken
 
 	parked bool  // the limits of a backoff apply
-	full   bool  // MaxWaiting has been reached
+	full   bool  // no new records are admitted
 	locks  int64 // how many more records may be locked; unlimited for Kafka's window
 }
 

@@ -14,9 +14,10 @@ import (
 // waitingSet holds the available records of a share partition with a backoff, whether or not they are due. It has no
 // entries for the completed records between them.
 type waitingSet struct {
-	list    ranges.List[entry, summary, entryTraits]
-	records int64
-	origin  time.Time // the times of entries are relative to it, which halves their size
+	list        ranges.List[entry, summary, entryTraits]
+	records     int64
+	undelivered int64     // those of records with a delivery count of 0
+	origin      time.Time // the times of entries are relative to it, which halves their size
 }
 
 // entry is a range of waiting records. Its 32 bytes are most of the leader's memory for a backoff.
@@ -93,9 +94,26 @@ func (w *waitingSet) first() kafkaproto.Offset {
 	return w.list.Chunks(0)[0].Ranges[0].first
 }
 
+// firstFrom is like first, but ignores the offsets below from.
+func (w *waitingSet) firstFrom(from kafkaproto.Offset) kafkaproto.Offset {
+	for e := range w.list.From(from) {
+		return max(e.first, from)
+	}
+	return math.MaxInt64
+}
+
+// count adds an entry to the totals, or subtracts it if sign is -1.
+func (w *waitingSet) count(e *entry, sign int64) {
+	if w.records += sign * e.records(); e.count == 0 {
+		w.undelivered += sign * e.records()
+	}
+}
+
+func anyEntry(*entry) bool { return true }
+
 // add inserts records that are not in the set.
 func (w *waitingSet) add(e entry) {
-	w.records += e.records()
+	w.count(&e, 1)
 	w.list.Edit(e.first, e.last, func(entries []entry) []entry {
 		return slices.Insert(entries, sort.Search(len(entries), func(i int) bool { return entries[i].first > e.last }), e)
 	})
@@ -120,7 +138,7 @@ func (w *waitingSet) remove(first, last kafkaproto.Offset, matches func(*entry) 
 				kept = append(kept, e.clip(last+1, e.last))
 			}
 			part := e.clip(first, last)
-			w.records -= part.records()
+			w.count(&part, -1)
 			removed = append(removed, part)
 		}
 		return slices.Replace(entries, from, to, kept...)

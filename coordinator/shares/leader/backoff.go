@@ -14,7 +14,8 @@ import (
 const idleRetention = 7 * 24 * time.Hour
 
 // idleShare keeps the backoffs of a share partition after the group's last session has ended. Without it they would
-// restart with each session, and a worker that connects only briefly would never get a retry. Leader.mu guards it.
+// restart with each session, and a worker that connects only briefly would never get a retry. The same holds for the locks of
+// an ordered group. Leader.mu guards it.
 type idleShare struct {
 	d          *delivery.Delivery
 	part       *partition.Partition
@@ -23,14 +24,15 @@ type idleShare struct {
 	expiry     env.Timer
 }
 
-// keepBackoffs is called just before a share partition is unloaded for lack of sessions. sp.mu is held.
-func (sp *sharePartition) keepBackoffs() {
+// keepIdle is called just before a share partition is unloaded for lack of sessions. sp.mu is held.
+func (sp *sharePartition) keepIdle() {
 	l, k := sp.l, sp.key
 	o := l.Options(k.Group)
-	if o.Backoff == 0 {
+	if o.Backoff == 0 && !(sp.d.Ordered() && sp.d.HasLocks()) {
 		return
 	}
-	idle := &idleShare{d: sp.d, part: sp.part, epoch: sp.epoch, stateEpoch: sp.stateEpoch}
+	sp.d.Retire()
+	idle := &idleShare{d: sp.d, part: sp.part, epoch: sp.epoch(), stateEpoch: sp.stateEpoch}
 	keep := o.MaxBackoff + idleRetention
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,9 +49,9 @@ func (sp *sharePartition) keepBackoffs() {
 	})
 }
 
-// takeBackoffs removes and returns the Delivery that keepBackoffs saved. It returns nil if there is none, or if another
+// takeIdle removes and returns the Delivery that keepIdle saved. It returns nil if there is none, or if another
 // leader or an offset reset may have changed the state since.
-func (sp *sharePartition) takeBackoffs() *delivery.Delivery {
+func (sp *sharePartition) takeIdle() *delivery.Delivery {
 	sp.l.mu.Lock()
 	defer sp.l.mu.Unlock()
 	idle := sp.l.idle[sp.key]
@@ -58,7 +60,7 @@ func (sp *sharePartition) takeBackoffs() *delivery.Delivery {
 	}
 	idle.expiry.Stop()
 	delete(sp.l.idle, sp.key)
-	if idle.epoch != sp.epoch || idle.stateEpoch != sp.stateEpoch {
+	if idle.epoch != sp.epoch() || idle.stateEpoch != sp.stateEpoch {
 		return nil
 	}
 	return idle.d
@@ -174,10 +176,10 @@ func (l *Leader) WaitingRanges(k shares.Key, from kafkaproto.Offset, limit int) 
 	return ranges, loaded
 }
 
-// dropDeleted removes deleted records from a full backlog. Otherwise a read does that, but there is none until a record
+// dropDeleted removes deleted records from a full backlog or look-ahead. Otherwise a read does that, but there is none until a record
 // is due. It is called with mu held, and releases it meanwhile.
 func (sp *sharePartition) dropDeleted() {
-	if _, full := sp.d.Backlog(); !full {
+	if _, full := sp.d.Backlog(); !full && !sp.d.LookAheadStopped() {
 		return
 	}
 	sp.mu.Unlock()

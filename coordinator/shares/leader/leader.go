@@ -3,7 +3,7 @@
 // timers. Package broker calls it for requests, and the metadata watcher calls Apply.
 //
 // Read leader.go for the API, share_partition.go for the state of a share partition, then load.go, take.go, scan.go and validate.go.
-// backoff.go and retries.go serve groups with a redelivery backoff.
+// backoff.go and retries.go serve groups with a redelivery backoff, and keys.go those that are ordered by key.
 package leader
 
 import (
@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/coordinator/shares"
@@ -33,6 +34,10 @@ type Leader struct {
 	Send func(k shares.Key, from *partition.Partition, l delivery.Letter, done func())
 	// Logger may be nil.
 	Logger *slog.Logger
+	// KeyBytes limits the memory for the look-ahead of all ordered share partitions. 0 means no limit.
+	KeyBytes int64
+
+	orderedPartitions, keys atomic.Int64 // see sharePartition.chargeKeys
 
 	mu         sync.Mutex // acquired after sharePartition.mu
 	partitions map[shares.Key]*sharePartition
@@ -80,6 +85,7 @@ func (l *Leader) Leave(group, member string) {
 		if sp.d != nil && sp.closeErr == nil {
 			sp.d.Release(member)
 		}
+		delete(sp.members, member)
 		sp.leaving = sp.leaving || last
 		sp.unlock(false)
 	}
@@ -173,7 +179,7 @@ func (l *Leader) sorted(filter func(*sharePartition) bool) (out []*sharePartitio
 func (l *Leader) Apply() {
 	l.closeMatching(func(sp *sharePartition) bool {
 		epoch, err := sp.part.Epoch()
-		return err != nil || epoch != sp.epoch
+		return err != nil || !sp.continuesIn(epoch)
 	})
 	l.dropIdle(false)
 }

@@ -3,6 +3,7 @@ package leader
 import (
 	"github.com/streambus/streambus/coordinator/shares"
 	"github.com/streambus/streambus/coordinator/shares/delivery"
+	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -16,11 +17,12 @@ func (l *Leader) getOrLoad(k shares.Key, part *partition.Partition) (*shareParti
 	}
 	l.mu.Lock()
 	old := l.partitions[k]
-	if old != nil && old.part == part && old.epoch == epoch {
+	if old != nil && old.part == part && old.continuesIn(epoch) {
 		l.mu.Unlock()
 		return old, nil
 	}
-	sp := &sharePartition{l: l, key: k, part: part, epoch: epoch}
+	sp := &sharePartition{l: l, key: k, part: part}
+	sp.leaderEpoch.Store(int32(epoch))
 	if l.partitions == nil {
 		l.partitions = map[shares.Key]*sharePartition{}
 	}
@@ -50,7 +52,9 @@ func (sp *sharePartition) loaded(value any, err error) {
 		return
 	}
 	sp.d, sp.stateEpoch = delivery.New(o.Options, &state), state.StateEpoch
-	sp.d.ResumeBackoff(sp.l.Clock.Now(), sp.takeBackoffs())
+	now, paused := pause.Read(sp.l.Clock)
+	sp.processPauses = paused
+	sp.d.Resume(now, sp.takeIdle())
 	if needsReset {
 		sp.d.StoreStart()
 	}
@@ -60,7 +64,7 @@ func (sp *sharePartition) loaded(value any, err error) {
 // resetOffset resolves share.auto.offset.reset to a start offset.
 func (sp *sharePartition) resetOffset(b Begin) (kafkaproto.Offset, error) {
 	find := func(timestamp int64) (kafkaproto.Offset, error) {
-		r, err := sp.part.ListOffset(partition.ListRequest{Timestamp: timestamp, CurrentLeaderEpoch: sp.epoch})
+		r, err := sp.part.ListOffset(partition.ListRequest{Timestamp: timestamp, CurrentLeaderEpoch: sp.epoch()})
 		return r.Offset, err
 	}
 	switch {

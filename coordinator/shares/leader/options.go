@@ -19,6 +19,7 @@ func OptionsOf(c *config.Config, image *controller.Image, group string) (o Optio
 		MaxInFlight:   number("share.partition.max.record.locks"),
 		LockFor:       time.Duration(number("share.record.lock.duration.ms")) * time.Millisecond,
 		Renew:         config.GroupText(set, "share.renew.acknowledge.enable") != "false",
+		OrderByKey:    config.OrdersByKey(set),
 	}
 	o.Backoff, o.MaxBackoff = config.RedeliveryBackoff(set)
 	if o.Backoff > 0 {

@@ -21,11 +21,17 @@ const (
 	maxRetryReadBytes = 4 << 20
 )
 
-// minFilteredBytes is the size below which a batch is sent whole, because filtering would cost more than it saves.
+// minFilteredBytes is the size below which a compressed batch is sent whole, because filtering would cost more than it saves.
 const minFilteredBytes = 1 << 10
 
 // retryBuffers holds *[]byte for the batches of one read.
 var retryBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func putRetryBuffer(buf *[]byte) {
+	if cap(*buf) <= maxRetryReadBytes {
+		retryBuffers.Put(buf)
+	}
+}
 
 // retries are the due records that a request has acquired.
 type retries struct {
@@ -42,11 +48,7 @@ type retries struct {
 func (sp *sharePartition) acquireRetries(o *Options, w *Wanted) (r retries) {
 	r.more = true
 	buf := retryBuffers.Get().(*[]byte)
-	defer func() {
-		if cap(*buf) <= maxRetryReadBytes {
-			retryBuffers.Put(buf)
-		}
-	}()
+	defer putRetryBuffer(buf)
 	for reads, readBytes := 0, 0; r.more && reads < maxRetryReads && readBytes < maxRetryReadBytes; reads++ {
 		first, last, ok := sp.d.NextFrom(min(r.next, sp.d.End()))
 		if !ok || first >= sp.d.End() {
@@ -130,23 +132,38 @@ func (r *retries) appendAcquired(data []byte, batches []batchAt, taken []deliver
 }
 
 // appendFiltered appends a copy of a batch without the records outside taken, as compaction would leave it. It appends
-// the whole batch if that saves little, if the batch is already compacted, or if it is corrupt: a new checksum would hide
-// the corruption from the member.
+// the whole batch if that saves little, if compaction has removed all of those records, or if it is corrupt: a new checksum
+// would hide the corruption from the member.
 func appendFiltered(dst []byte, b kafkaproto.Batch, taken []delivery.Taken, records int) []byte {
 	total := int(b.NumRecords())
-	if len(b) < minFilteredBytes || records > total/2 || total != int(b.LastOffsetDelta())+1 || b.CheckCRC() != nil {
+	if (len(b) < minFilteredBytes && b.Codec() != kafkaproto.CodecNone) || records > total/2 || b.CheckCRC() != nil {
 		return append(dst, b...)
 	}
-	keep := make([]bool, total)
-	for _, t := range taken {
-		for o := max(t.First, b.BaseOffset()); o <= min(t.Last, b.LastOffset()); o++ {
-			keep[o-b.BaseOffset()] = true
-		}
-	}
-	if filtered, err := b.AppendFiltered(dst, keep, kafkaproto.NoTimestamp); err == nil && len(filtered)-len(dst) <= len(b) {
+	if filtered, err := b.AppendFiltered(dst, acquiredIn(b, taken), kafkaproto.NoTimestamp); err == nil && len(filtered)-len(dst) <= len(b) {
 		return filtered
 	}
 	return append(dst, b...)
+}
+
+// acquiredIn reports for each record of a batch whether it is in taken.
+func acquiredIn(b kafkaproto.Batch, taken []delivery.Taken) (keep []bool) {
+	add := func(at kafkaproto.Offset) {
+		for len(taken) > 0 && taken[0].Last < at {
+			taken = taken[1:]
+		}
+		keep = append(keep, len(taken) > 0 && taken[0].First <= at)
+	}
+	if b.NumRecords() != b.LastOffsetDelta()+1 { // compacted
+		_ = kafkaproto.RecordTimestamps(b, func(r kafkaproto.Record) error { // filtering then fails too
+			add(r.Offset)
+			return nil
+		})
+		return keep
+	}
+	for at := b.BaseOffset(); len(taken) > 0 && at <= b.LastOffset(); at++ {
+		add(at)
+	}
+	return keep
 }
 
 // prependTo adds the retries' batches to a result, whose Taken must already include them.

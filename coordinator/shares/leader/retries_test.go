@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestFilteringKeepsCorruptAndCompactedBatchesWhole(t *testing.T) {
+func TestFilteringKeepsOnlyAcquiredRecordsOfIntactBatches(t *testing.T) {
 	builder := kafkaproto.NewBuilder()
 	keep := make([]bool, 100)
 	for i := range keep {
@@ -27,12 +27,21 @@ func TestFilteringKeepsCorruptAndCompactedBatchesWhole(t *testing.T) {
 	corrupt[len(corrupt)-5] ^= 1
 
 	last := []delivery.Taken{{First: 99, Last: 99}}
-	if got := kafkaproto.Batch(appendFiltered(nil, intact, last, 1)); got.NumRecords() != 1 || got.CheckCRC() != nil {
-		t.Errorf("the filtered batch has %d records: %v", got.NumRecords(), got.CheckCRC())
-	}
-	for name, b := range map[string][]byte{"compacted": compacted, "corrupt": corrupt} {
-		if !bytes.Equal(appendFiltered(nil, b, last, 1), b) {
-			t.Errorf("the %s batch was changed", name)
+	for name, b := range map[string][]byte{"intact": intact, "compacted": compacted} {
+		got := kafkaproto.Batch(appendFiltered(nil, b, last, 1))
+		var offsets []kafkaproto.Offset
+		err := kafkaproto.Records(got, func(r kafkaproto.Record) error {
+			offsets = append(offsets, r.Offset)
+			return nil
+		})
+		if len(offsets) != 1 || offsets[0] != 99 || err != nil || got.CheckCRC() != nil {
+			t.Errorf("the %s batch was reduced to %v: %v, %v", name, offsets, err, got.CheckCRC())
 		}
+	}
+	if !bytes.Equal(appendFiltered(nil, corrupt, last, 1), corrupt) {
+		t.Error("the corrupt batch was changed")
+	}
+	if !bytes.Equal(appendFiltered(nil, compacted, []delivery.Taken{{First: 0, Last: 0}}, 1), compacted) {
+		t.Error("the batch was changed although it lacks the acquired record")
 	}
 }

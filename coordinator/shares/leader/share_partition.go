@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/coordinator/shares"
@@ -16,16 +17,17 @@ import (
 )
 
 // sharePartition is a loaded share partition: a delivery.Delivery with its lock, timer and waiting requests. It lives
-// for one leader epoch at most. After an error it is closed, and a later fetch loads a new one from the share
+// for one leader epoch at most, unless it is ordered by key (continuesIn). After an error it is closed, and a later fetch loads a new one from the share
 // coordinator.
 type sharePartition struct {
 	l             *Leader
 	key           shares.Key
 	part          *partition.Partition
-	epoch         kafkaproto.LeaderEpoch
-	cursor        log.Cursor // owned by the goroutine that has set reading
-	lastReadBytes int        // likewise; the bytes that the last read needed
-	validator     validator  // likewise
+	leaderEpoch   atomic.Int32
+	ordered       atomic.Bool // changed under mu
+	cursor        log.Cursor  // owned by the goroutine that has set reading
+	lastReadBytes int         // likewise; the bytes that the last read needed
+	validator     validator   // likewise
 	// newFirst is owned likewise. It is set after retries that had to be delivered apart from other records, so that they
 	// take only every second request.
 	newFirst bool
@@ -46,9 +48,27 @@ type sharePartition struct {
 	warnedAt    time.Time // when that was last logged
 
 	processPauses time.Duration // the total of pause.Read that the acquisition locks include
+
+	// These are only used if it is ordered by key.
+	members     map[string]struct{} // those with a session that have fetched from it
+	chargedKeys int64               // its part of Leader.keys
+	work        int                 // the calls of partition.WorkGate.Enter that have not been ended
 }
 
-// pendingAck is an acknowledgement whose response waits for a write to the share coordinator.
+func (sp *sharePartition) epoch() kafkaproto.LeaderEpoch {
+	return kafkaproto.LeaderEpoch(sp.leaderEpoch.Load())
+}
+
+// continuesIn reports whether the share partition serves an epoch in which this node leads. An ordered one continues in the next epoch, as
+// after a reassignment that keeps the leader. No other leader can have come between, and a reload would pause the keys that are locked.
+func (sp *sharePartition) continuesIn(epoch kafkaproto.LeaderEpoch) bool {
+	if sp.ordered.Load() {
+		sp.leaderEpoch.CompareAndSwap(int32(epoch-1), int32(epoch))
+	}
+	return sp.epoch() == epoch
+}
+
+// pendingAck is an acknowledgement or an acquisition whose response waits for a write to the share coordinator.
 type pendingAck struct {
 	write int64
 	done  func(error)
@@ -99,11 +119,13 @@ func (sp *sharePartition) unlock(wake bool) {
 	change, write := sp.d.TakeWrite()
 	letters := sp.d.TakeLetters()
 	if sp.leaving && !write && len(letters) == 0 && len(sp.pendingAcks) == 0 && !sp.reading && sp.d.Settled() {
-		sp.keepBackoffs()
+		sp.keepIdle()
 		sp.close(kafkaproto.ErrNotLeaderOrFollower, 0)
 		return
 	}
 	sp.setTimer()
+	sp.chargeKeys()
+	sp.endWork()
 	stateEpoch := sp.stateEpoch
 	var waiters, blocked waiters
 	if wake {
@@ -114,7 +136,7 @@ func (sp *sharePartition) unlock(wake bool) {
 	}
 	sp.mu.Unlock()
 	if write {
-		sp.l.State.Ask(sp.key, shares.Write{Key: sp.key, Change: change, StateEpoch: stateEpoch, LeaderEpoch: int32(sp.epoch)}, func(_ any, err error) {
+		sp.l.State.Ask(sp.key, shares.Write{Key: sp.key, Change: change, StateEpoch: stateEpoch, LeaderEpoch: sp.leaderEpoch.Load()}, func(_ any, err error) {
 			go sp.written(err) // this callback may run on a storage engine goroutine
 		})
 	}
@@ -206,6 +228,8 @@ func (sp *sharePartition) close(err error, after time.Duration) {
 		return
 	}
 	sp.closeErr = err
+	sp.chargeKeys()
+	sp.endWork()
 	if sp.timer != nil {
 		sp.timer.Stop()
 	}

@@ -48,6 +48,8 @@ type Got struct {
 	Taken []delivery.Taken
 	// Postponed indicates that nothing was acquired because of partition.ReadResult.Postponed.
 	Postponed bool
+	// Stored is nil unless the group is ordered by key. The member may then get the records only after it has yielded nil.
+	Stored <-chan error
 }
 
 // Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
@@ -55,9 +57,16 @@ type Got struct {
 func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wanted) (got Got, err error) {
 	part.NoteShareFetch()
 	sp, err := l.getOrLoadLocked(k, part)
-	switch {
-	case err != nil:
+	if err != nil {
 		return got, err
+	}
+	if o.OrderByKey {
+		if sp.members == nil {
+			sp.members = map[string]struct{}{}
+		}
+		sp.members[w.Member] = struct{}{}
+	}
+	switch {
 	case sp.closeErr != nil:
 		err := sp.closeErr
 		sp.mu.Unlock()
@@ -75,13 +84,21 @@ func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wa
 	backlog, _ := sp.d.Backlog()
 	expired := backlog > 0 && sp.d.Expire(sp.now()) // a changed backoff may have ended some
 	sp.reading = true
-	got, err = sp.acquire(o, w)
+	again := false
+	if o.OrderByKey {
+		got, again, err = sp.acquireOrdered(o, w)
+	} else {
+		got, err = sp.acquire(o, w)
+	}
 	sp.reading = false
+	if len(got.Taken) > 0 && sp.d.Ordered() {
+		sp.storeLocks(w.Member, &got)
+	}
 	sp.noteBacklog(o)
 	if len(got.Taken) == 0 && err == nil {
 		sp.waiters.add(w.Waiter)
 	}
-	sp.unlock(expired)
+	sp.unlock(expired || again)
 	return got, err
 }
 
@@ -154,7 +171,7 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 	rest.OneBatch = w.OneBatch && len(due.data) == 0
 	limit := scanLimit{records: w.Records - due.records, from: sp.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
 	sp.mu.Unlock()
-	if from < sp.part.ValidatedFrom(sp.epoch) {
+	if from < sp.part.ValidatedFrom(sp.epoch()) {
 		rest.References = partition.ResolveReferences
 	}
 	read := sp.readEnough(from, limit, o, &rest)
@@ -188,8 +205,14 @@ func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options) 
 		sp.mu.Unlock()
 		return math.MaxInt32
 	}
+	sp.d.SetOptions(o.Options)
 	from, ok := sp.d.Next()
-	sp.mu.Unlock()
+	if !ok && sp.d.Ordered() {
+		var room int
+		from, room = sp.d.Unindexed(sp.lookAheadLimit(o))
+		ok = room > 0
+	}
+	sp.unlock(false)
 	if !ok {
 		return 0
 	}
@@ -217,7 +240,7 @@ func (sp *sharePartition) readEnough(from kafkaproto.Offset, limit scanLimit, o 
 
 func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Options, w *Wanted, cursor *log.Cursor) scanResult {
 	res := sp.part.Read(partition.ReadRequest{
-		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch,
+		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: sp.epoch(),
 		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: cursor, Polling: true, SkipLost: true, References: w.References,
 		Overbooked: w.Overbooked, MaxUnpackedBytes: w.MaxUnpackedBytes,
 	})
@@ -238,7 +261,7 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
 	f.err = f.scan(limit)
 	if f.err == nil {
-		f.err = sp.validator.validate(&f, sp.part.ValidatedFrom(sp.epoch))
+		f.err = sp.validator.validate(&f, sp.part.ValidatedFrom(sp.epoch()))
 	}
 	if f.err != nil {
 		f.Release()
@@ -251,6 +274,6 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 }
 
 func (sp *sharePartition) logStart() (kafkaproto.Offset, error) {
-	start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch})
+	start, err := sp.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: sp.epoch()})
 	return start.Offset, err
 }

@@ -97,6 +97,9 @@ func (m Memory) Iceberg() int64 { return max(int64(m)/8, 16<<20) }
 // Diskless is the share of the uploads, downloads and cached objects of diskless topics.
 func (m Memory) Diskless() int64 { return min(max(int64(m)/8, 16<<20), 1<<30) }
 
+// KeyOrder is the share of the keys that ordered share groups have read ahead.
+func (m Memory) KeyOrder() int64 { return int64(m) / 16 }
+
 // Connections is the maximum number of client connections. An idle one takes 12 to 30 KiB.
 func (m Memory) Connections() int { return int(m / (64 << 10)) }
 

@@ -1,0 +1,218 @@
+package broker
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares/delivery"
+	"github.com/streambus/streambus/internal/testing/bubble"
+	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const defaultLockTime = 30 * time.Second
+
+// startOrdered starts a broker whose group g is ordered by key, with one batch in topic t.
+func startOrdered(t *testing.T, values ...string) *testBroker {
+	b := startSharing(t, 1)
+	b.setGroup("g", "share.ordering.mode", "key")
+	b.produceKeyed(values...)
+	return b
+}
+
+// produceKeyed writes one batch. The key of a record is the first letter of its value, or null for "-".
+func (b *testBroker) produceKeyed(values ...string) {
+	b.t.Helper()
+	batch := kafkaproto.NewBuilder()
+	for _, v := range values {
+		r := kafkaproto.Record{Timestamp: kafkaproto.Timestamp(time.Now().UnixMilli()), Value: []byte(v)}
+		if v[0] != '-' {
+			r.Key = r.Value[:1]
+		}
+		batch.Append(r)
+	}
+	data, err := batch.Batch()
+	must(b.t, err)
+	mustBeCode(b.t, "produce", roundTrip[*kmsg.ProduceResponse](b.dial(), produceRequest("t", 0, data)).Topics[0].Partitions[0].ErrorCode, nil)
+}
+
+// bumpLeaderEpoch has the controller start the next epoch of topic t's partition with the same leader.
+func (b *testBroker) bumpLeaderEpoch() {
+	q := b.quorum
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	before := q.Image()
+	topic, _ := before.Topic("t")
+	next, _ := before.Partition(kafkaproto.TopicPartition{Topic: topic.ID})
+	changed := &controller.PartitionChanged{Topic: topic.ID, Partition: *next}
+	changed.Partition.LeaderEpoch++
+	changed.Partition.PartitionEpoch++
+	must(b.t, q.commit([]controller.Event{changed}))
+}
+
+// awaitAfter checks that the member gets records only after a lock has expired that was taken at a time.
+func (s *sharer) awaitAfter(locked time.Time, want string) {
+	s.b.t.Helper()
+	for time.Since(locked) < defaultLockTime-3*time.Second {
+		s.wants(s.fetch(), "")
+	}
+	got := s.fetch()
+	for got == "" && time.Since(locked) < defaultLockTime+3*time.Second {
+		got = s.fetch()
+	}
+	if s.wants(got, want); time.Since(locked) < defaultLockTime {
+		s.b.t.Errorf("delivered again after %v", time.Since(locked))
+	}
+}
+
+func TestOrderedGroupDeliversOneRecordOfEachKey(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "a2", "b1", "-1", "-2", "b2", "a3", "a4")
+		anna := b.share("anna")
+		anna.wants(anna.await(), "0: 0-0/1 2-4/1 [a1 b1 -1 -2]")
+		anna.wants(anna.poll(), "")
+		got, _ := b.server.sharing.deliveries.LookAhead(b.shareKey(), 1)
+		if len(got.Queues) != 1 || got.Records != 8 || got.Full ||
+			got.Queues[0] != (delivery.KeyQueue{Blocked: 3, Count: 1, State: delivery.Locked, Member: "anna", Until: got.Queues[0].Until}) {
+			t.Errorf("%+v", got)
+		}
+		anna.acknowledge(0, "2-311")
+		anna.wants(anna.await(), "0: 0-0/2 5-5/1 [a1 b2]")
+		anna.wants(anna.fetch("0:0-0:1"), "0: 1-1/1 [a2]")
+	})
+}
+
+func TestOrderedGroupKeepsTheLocksOfALostSession(t *testing.T) {
+	for name, end := range map[string]func(*sharer){
+		"broken connection": func(s *sharer) { s.nc.Close() },
+		"closed by a fetch": func(s *sharer) { s.epoch = lastShareEpoch; s.poll() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				b := startOrdered(t, "a1", "a2")
+				anna, bert := b.share("anna"), b.share("bert")
+				locked := time.Now()
+				anna.wants(anna.await(), "0: 0-0/1 [a1]")
+				end(anna)
+				time.Sleep(10 * time.Second) // without any session
+				b.produceKeyed("b1")
+				bert.wants(bert.await(), "0: 2-2/1 [b1]")
+				bert.acknowledge(2, "1")
+				bert.awaitAfter(locked, "0: 0-0/2 [a1]")
+			})
+		})
+	}
+}
+
+func TestOrderedGroupReleasesTheRecordsOfAClosedConsumer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "b1", "a2", "b2")
+		anna, bert := b.share("anna"), b.share("bert")
+		anna.wants(anna.await(), "0: 0-1/1 [a1 b1]")
+		anna.epoch = lastShareEpoch
+		anna.acknowledge(0, "1")
+		time.Sleep(time.Second)
+		bert.wants(bert.fetch(), "0: 1-1/2 2-2/1 [b1 a2]")
+	})
+}
+
+func TestNewLeaderOfAnOrderedGroupWaitsForLocks(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "b1", "a2", "b2")
+		anna := b.share("anna")
+		anna.wants(anna.await(), "0: 0-1/1 [a1 b1]")
+		anna.acknowledge(1, "1")
+		b.server.sharing.deliveries.Close()
+		locked := time.Now()
+		anna.wants(anna.await(), "0: 3-3/1 [b2]")
+		anna.acknowledge(3, "1")
+		anna.awaitAfter(locked, "0: 0-0/2 [a1]")
+	})
+}
+
+func TestOrderedGroupKeepsItsLocksInTheLeadersNextEpoch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "a2")
+		anna := b.share("anna")
+		anna.wants(anna.await(), "0: 0-0/1 [a1]")
+		before, _ := b.partition("t", 0).Epoch()
+		b.bumpLeaderEpoch()
+		if after, err := b.partition("t", 0).Epoch(); after != before+1 || err != nil {
+			t.Fatalf("epoch %d after %d: %v", after, before, err)
+		}
+		anna.wants(anna.fetch("0:0-0:1"), "0: 1-1/1 [a2]")
+	})
+}
+
+func TestDeletedRecordKeepsItsKeyWhileItIsLocked(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "a2")
+		b.produceKeyed("a3")
+		anna := b.share("anna")
+		anna.wants(anna.await(), "0: 0-0/1 [a1]")
+		_, err := b.partition("t", 0).DeleteRecords(2)
+		must(t, err)
+		anna.wants(anna.fetch(), "")
+		anna.wants(anna.fetch("0:0-0:1"), "0: 2-2/1 [a3]")
+	})
+}
+
+func TestBatchWithoutReadableKeysIsDeliveredInOffsetOrder(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startWithUnreadable(t, 1, 0)
+		b.setGroup("g", "share.ordering.mode", "key")
+		b.produceKeyed("x1", "y1")
+		anna := b.share("anna")
+		for at := range int64(4) {
+			anna.acquires(fmt.Sprintf("0: %d-%[1]d/1", at))
+			anna.wants(anna.poll(), "")
+			if got, _ := b.server.sharing.deliveries.LookAhead(b.shareKey(), 1); !got.Barrier {
+				t.Errorf("at %d: %+v", at, got)
+			}
+			anna.acknowledge(at, "1")
+		}
+		anna.acquires("0: 4-5/1")
+	})
+}
+
+func TestLookAheadEndsAtItsLimit(t *testing.T) {
+	for budget, limit := range map[int64]int{0: 1000, 60_000: 300, 1: 100} {
+		bubble.Test(t, func(t *testing.T) {
+			b := startOrdered(t, strings.Fields(strings.Repeat("hot ", limit)+"cold")...)
+			deliveries := b.server.sharing.deliveries
+			deliveries.KeyBytes = budget
+			b.setGroup("g", "share.partition.max.record.locks", "100")
+			anna := b.share("anna")
+			for at := range int64(limit / 10) {
+				anna.wants(anna.await(), fmt.Sprintf("0: %d-%[1]d/1 [hot]", at))
+				anna.wants(anna.poll(), "")
+				if got, _ := deliveries.LookAhead(b.shareKey(), 1); !got.Full || got.Records != limit-int(at) {
+					t.Fatalf("a budget of %d, at %d: %+v", budget, at, got)
+				}
+				anna.acknowledge(at, "1")
+			}
+			if got := anna.await() + anna.poll(); !strings.Contains(got, "cold") {
+				t.Errorf("a budget of %d: got %q", budget, got)
+			}
+		})
+	}
+}
+
+func TestOrderedGroupDividesKeysAmongItsMembers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "z1")
+		anna, bert := b.share("anna"), b.share("bert")
+		anna.wants(anna.await(), "0: 0-0/1 [z1]")
+		anna.acknowledge(0, "1")
+		bert.wants(bert.poll(), "")
+		b.produceKeyed("a1", "b1", "c1", "d1")
+		testwait.Until(t, "the records are readable", func() bool { return b.partition("t", 0).Available(1, false) > 0 })
+		anna.wants(anna.await(), "0: 1-2/1 [a1 b1]")
+		bert.wants(bert.await(), "0: 3-4/1 [c1 d1]")
+	})
+}
