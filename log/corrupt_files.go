@@ -83,7 +83,7 @@ func (s *sealer) corruptFiles() map[uint32]*catalog.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	files := map[uint32]*catalog.File{}
-	for f := range s.catalog.Files(s.catalog.Corrupt) {
+	for f := range s.catalog.CorruptFiles() {
 		files[f.ID] = f
 	}
 	return files

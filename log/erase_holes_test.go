@@ -3,6 +3,7 @@ package log
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -41,7 +42,7 @@ func TestSmallRangesAreCopiedOrClearedButNotPunched(t *testing.T) {
 			f.w.fault.Set(env.FaultHooks{PunchHole: func(string) error { t.Error("a hole was punched"); return nil }})
 			mustRewrite(t, f.e)
 			f.passDeadline()
-			if s := f.e.Stats(); s.Compacted > 0 != copies || onDisk(f.w, "secret") || len(f.e.seal.catalog.Deleted) > 0 {
+			if s := f.e.Stats(); s.Compacted > 0 != copies || onDisk(f.w, "secret") || len(slices.Collect(f.e.seal.catalog.FilesWithDeletions())) > 0 {
 				t.Errorf("one frame in %d: %d bytes copied; on the disk: %v", n, s.Compacted, onDisk(f.w, "secret"))
 			}
 			mustEqual(t, "rebuilt", contents(t, f.w.crashed(true).open(realBlocks)), f.want)

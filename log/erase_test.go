@@ -106,8 +106,8 @@ func TestErasureCopiesNothing(t *testing.T) {
 			t.Error("the remnants were cleared before the deadline")
 		}
 		f.passDeadline()
-		if s := f.e.Stats(); onDisk(f.w, "secret") || s.Compacted > 0 || len(f.e.seal.catalog.Deleted) > 0 {
-			t.Errorf("after the deadline: %d bytes copied, %d files with deleted records", s.Compacted, len(f.e.seal.catalog.Deleted))
+		if s := f.e.Stats(); onDisk(f.w, "secret") || s.Compacted > 0 || len(slices.Collect(f.e.seal.catalog.FilesWithDeletions())) > 0 {
+			t.Errorf("after the deadline: %d bytes copied, %d files with deleted records", s.Compacted, len(slices.Collect(f.e.seal.catalog.FilesWithDeletions())))
 		}
 		mustEqual(t, "erased", contents(t, f.e), f.want)
 		if corrupt, _ := scrubbed(t, f.w, f.e); len(corrupt) > 0 {

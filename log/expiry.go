@@ -176,7 +176,7 @@ func (b *indexChange) endDelays() {
 	}
 	var ids []uint32
 	b.s.mu.Lock()
-	for f := range b.s.catalog.Files(b.s.catalog.Deleted) {
+	for f := range b.s.catalog.FilesWithDeletions() {
 		if f.ExpiredTopics&b.erased != 0 {
 			ids = append(ids, f.ID)
 		}
@@ -219,7 +219,7 @@ func (b *indexChange) endTieredDelays() error {
 	files := map[uint32]bool{}
 	consider := func(f *catalog.File) { files[f.ID] = f.ExpiredTopics&topics != 0 && f.UntieredAt == 0 }
 	b.s.mu.Lock()
-	for f := range b.s.catalog.Files(b.s.catalog.Deleted) {
+	for f := range b.s.catalog.FilesWithDeletions() {
 		consider(f)
 	}
 	b.s.mu.Unlock()

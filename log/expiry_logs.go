@@ -75,7 +75,10 @@ func (b *indexChange) findRemovedRecords(start uint32) error {
 		candidates[f.ID] = f.DeletedAt > start && !f.OnlyExpired() && !b.holdsDeleted[f.ID]
 	}
 	b.s.withCatalog(func(files *catalog.Catalog) {
-		for f := range files.Files(slices.Concat(files.Deleted, files.Empty)) {
+		for f := range files.FilesWithDeletions() {
+			consider(f)
+		}
+		for f := range files.EmptyFiles() {
 			consider(f)
 		}
 	})

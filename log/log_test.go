@@ -73,7 +73,7 @@ func TestAnOpenTransactionHoldsTheLastStableOffset(t *testing.T) {
 		if got := l.LastStable(5); got != 3 {
 			t.Fatalf("last stable %d", got)
 		}
-		if first, ok := l.FirstUnstable(); !ok || first != 3 || !l.TransactionOpen(1, 0) {
+		if first, _, ok := l.FirstUnstable(); !ok || first != 3 || !l.TransactionOpen(1, 0) {
 			t.Fatalf("first unstable %d %v", first, ok)
 		}
 		done := make(chan error, 1)
@@ -303,7 +303,7 @@ func TestTruncatedMarkerReopensTransactionAcrossRestart(t *testing.T) {
 		}
 		for _, where := range []string{"at once", "after a restart"} {
 			l, _ := e.Log(topic(1, 0))
-			if first, ok := l.FirstUnstable(); !ok || first != 0 {
+			if first, _, ok := l.FirstUnstable(); !ok || first != 0 {
 				t.Fatalf("%s: first unstable %d %v, want 0", where, first, ok)
 			}
 			closeEngine(t, e)

@@ -640,7 +640,7 @@ func expireDeletions(e *Engine) {
 	e.seal.mu.Lock()
 	defer e.seal.mu.Unlock()
 	c := &e.seal.catalog
-	for f := range c.Files(slices.Clone(c.Deleted)) {
+	for _, f := range slices.Collect(c.FilesWithDeletions()) {
 		old := *f
 		old.DeletedAt = 1
 		c.Put(&old)

@@ -39,7 +39,7 @@ func (l *Log) repairTransactions(force bool) {
 // is read instead of the transaction's whole range, because the producer retries nothing, and needs only its epoch and
 // sequence number.
 func (l *Log) repairOpen(lastBatches map[kafkaproto.ProducerID]offset) error {
-	if _, open := l.FirstUnstable(); !open {
+	if _, _, open := l.FirstUnstable(); !open {
 		return nil
 	}
 	cleanedEnd, err := l.CleanedEnd(0, l.Ends().Written)

@@ -202,7 +202,7 @@ func (c *rewriter) pick(excluded map[catalog.JobKind]bool, running ...*catalog.S
 		files.ResumeSorting(now)
 		reclaim, sort = p.Backlogs()
 		s = p.PickBeside(running)
-		deadlineNear := files.Deleted.CountUpTo(c.hurryBefore()) > 0
+		deadlineNear := files.DeadlinesStartedBy(c.hurryBefore()) > 0
 		c.e.background.deadlineNear.Store(deadlineNear && (s.Kind != catalog.JobNone && s.Reclaims() || slices.ContainsFunc(running, (*catalog.Step).Reclaims)))
 		c.e.background.purgeBlocked.Store(slices.ContainsFunc(running, p.BlocksPurge))
 	})
@@ -452,7 +452,7 @@ func (c *rewriter) addStats(s *Stats) {
 		p.Catalog = files
 		s.LiveBytes = files.Live
 		s.Backlog.DeadBytes = files.Dead
-		s.Backlog.OverdueFiles = files.Deleted.CountUpTo(overdue)
+		s.Backlog.OverdueFiles = files.DeadlinesStartedBy(overdue)
 		s.Backlog.Reclaim, s.Backlog.Sort = p.Backlogs()
 		s.Backlog.Sort += files.WaitingUnsorted
 		s.CompactionBacklog = s.Backlog.Reclaim + s.Backlog.Sort

@@ -153,8 +153,7 @@ func (c *rewriter) inputIsLeaving(running []*catalog.Step) bool {
 	var oldest *catalog.File
 	c.e.seal.withCatalog(func(files *catalog.Catalog) {
 		p.Catalog = files
-		all, old := p.LevelZero()
-		for f := range files.Files(all[len(old):]) {
+		for f := range p.RecentFiles() {
 			taken := slices.ContainsFunc(running, func(s *catalog.Step) bool { return s.Takes(f.ID) })
 			if !taken {
 				oldest = f

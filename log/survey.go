@@ -75,7 +75,7 @@ func (s *survey) step() error {
 
 func (s *survey) isDue() bool {
 	scattered := 0
-	s.e.seal.withCatalog(func(files *catalog.Catalog) { scattered = len(files.Scattered) })
+	s.e.seal.withCatalog(func(files *catalog.Catalog) { scattered = files.NumScattered() })
 	helped := s.found && (s.previous == 0 || s.extents < s.previous*7/8)
 	return !s.started || helped && scattered == 0
 }

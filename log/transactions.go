@@ -34,24 +34,15 @@ func (l *Log) TransactionOpen(id kafkaproto.ProducerID, epoch kafkaproto.Produce
 	return ok && s.Epoch == epoch && s.TxnStart >= 0
 }
 
-// FirstUnstable returns the first offset of the oldest open transaction, and false if none is open.
-func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
+// FirstUnstable returns the first offset and the producer of the oldest open transaction. Both are -1 if none is open.
+func (l *Log) FirstUnstable() (first kafkaproto.Offset, producer kafkaproto.ProducerID, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.load() != nil || len(l.state.Producers().OpenTxns()) == 0 {
-		return kafkaproto.NoOffset, false
+		return kafkaproto.NoOffset, -1, false
 	}
-	return l.state.Producers().OpenTxns()[0].First, true
-}
-
-// FirstUnstableProducer returns the producer of the oldest open transaction, or -1.
-func (l *Log) FirstUnstableProducer() kafkaproto.ProducerID {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.load() != nil || len(l.state.Producers().OpenTxns()) == 0 {
-		return -1
-	}
-	return l.state.Producers().OpenTxns()[0].Producer
+	oldest := l.state.Producers().OpenTxns()[0]
+	return oldest.First, oldest.Producer, true
 }
 
 // LastStable returns the last stable offset for a high watermark. read_committed consumers may read below it. If hw is

@@ -472,7 +472,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 func (s *sealer) dead() (ids []uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for f := range s.catalog.Files(s.catalog.Empty) {
+	for f := range s.catalog.EmptyFiles() {
 		ids = append(ids, f.ID)
 	}
 	return ids
@@ -491,7 +491,7 @@ func (s *sealer) removable(dead []uint32) []uint32 {
 	defer s.mu.Unlock()
 	removing := setOf(dead)
 	oldest := uint32(math.MaxUint32) // of the files that stay
-	for f := range s.catalog.Files(s.catalog.Present) {
+	for f := range s.catalog.PresentFiles() {
 		if !removing[f.ID] {
 			oldest = f.ID
 			break

@@ -22,15 +22,15 @@ type Catalog struct {
 	mustCopy map[uint32]bool   // files that erasure has refused since their last change
 	SortAt   map[uint32]uint32 // like retryAt, for DeferSorting; 0 after that time
 
-	Present   Queue // all files on the disk
-	Empty     Queue // without live records
-	Deleted   Queue // with removed records, ranked by the start of their deletion deadline
-	unsorted  Queue // not settled, by SortState.rank
-	expiring  Queue // likewise, but deferred; ranked by SortAt
-	small     Queue // settled, and worth copying only together with others
-	Scattered Queue // see survey.go
-	Corrupt   Queue // see corrupt_files.go
-	postponed Queue // ranked by retryAt
+	present   queue // all files on the disk
+	empty     queue // without live records
+	deleted   queue // with removed records, ranked by the start of their deletion deadline
+	unsorted  queue // not settled, by SortState.rank
+	expiring  queue // likewise, but deferred; ranked by SortAt
+	small     queue // settled, and worth copying only together with others
+	scattered queue // see survey.go
+	corrupt   queue // see corrupt_files.go
+	postponed queue // ranked by retryAt
 	// A file with enough dead bytes is in one of these. It counts as expired if all its removed records have merely expired.
 	eraseDeleted deadQueue // in order
 	eraseExpired deadQueue // see expiredRank
@@ -49,7 +49,7 @@ type Catalog struct {
 
 // deadQueue is a queue of files with their live bytes, and the dead bytes that the queue's job would free.
 type deadQueue struct {
-	files      Queue
+	files      queue
 	live, dead int64
 }
 
@@ -172,7 +172,7 @@ func (c *Catalog) SetErasure(enabled bool) {
 	next := New(c.Limits)
 	next.Erasure, next.Infos, next.Unlinked, next.retryAt = enabled, c.Infos, c.Unlinked, c.retryAt
 	next.SortAt = c.SortAt
-	for f := range c.Files(c.Present) {
+	for f := range c.files(c.present) {
 		next.account(f.ID, +1)
 	}
 	*c = next
@@ -201,7 +201,7 @@ func (c *Catalog) Postpone(id uint32, until time.Time) {
 
 // Resume ends the postponements that expire at or before the given time.
 func (c *Catalog) Resume(until time.Time) {
-	for range c.postponed.CountUpTo(until) {
+	for range c.postponed.countUpTo(until) {
 		id := uint32(c.postponed[0])
 		c.update(id, func() { delete(c.retryAt, id) })
 	}
@@ -218,7 +218,7 @@ func (c *Catalog) DeferSorting(id uint32, until time.Time) bool {
 
 // ResumeSorting is Resume for DeferSorting.
 func (c *Catalog) ResumeSorting(until time.Time) {
-	for range c.expiring.CountUpTo(until) {
+	for range c.expiring.countUpTo(until) {
 		id := uint32(c.expiring[0])
 		c.update(id, func() { c.SortAt[id] = 0 })
 	}
@@ -242,19 +242,19 @@ func (c *Catalog) account(id uint32, sign int64) {
 	if _, postponed := c.retryAt[id]; postponed || f.Live == 0 || f.Kind == format.FileLinked {
 		c.waitingDead += sign * dead
 	}
-	c.Present.change(sign, 0, id)
+	c.present.change(sign, 0, id)
 	if f.Corrupt {
-		c.Corrupt.change(sign, 0, id)
+		c.corrupt.change(sign, 0, id)
 	}
 	if f.Live == 0 {
-		c.Empty.change(sign, 0, id)
+		c.empty.change(sign, 0, id)
 		return
 	}
 	if f.Kind == format.FileLinked {
 		return // it stays until all of it is dead, as in Kafka
 	}
 	if f.DeletedAt > 0 {
-		c.Deleted.change(sign, c.DeadlineStart(f), id)
+		c.deleted.change(sign, c.DeadlineStart(f), id)
 	}
 	if until, ok := c.retryAt[id]; ok {
 		c.postponed.change(sign, until, id)
@@ -265,7 +265,7 @@ func (c *Catalog) account(id uint32, sign int64) {
 		return
 	}
 	if f.Scattered {
-		c.Scattered.change(sign, 0, id)
+		c.scattered.change(sign, 0, id)
 	}
 	reclaimed := c.accountDead(f, dead, sign) && dead > f.Live
 	switch {
@@ -315,8 +315,26 @@ func (c *Catalog) accountDead(f *File, dead, sign int64) bool {
 	return true
 }
 
+// PresentFiles yields all files on the disk, by number. Like the other iterators, it must end before the catalog changes.
+func (c *Catalog) PresentFiles() iter.Seq[*File] { return c.files(c.present) }
+
+// EmptyFiles yields the files without live records.
+func (c *Catalog) EmptyFiles() iter.Seq[*File] { return c.files(c.empty) }
+
+// CorruptFiles yields the files that are marked as corrupt.
+func (c *Catalog) CorruptFiles() iter.Seq[*File] { return c.files(c.corrupt) }
+
+// FilesWithDeletions yields the files that have both live and removed records, by the start of their deletion deadline.
+func (c *Catalog) FilesWithDeletions() iter.Seq[*File] { return c.files(c.deleted) }
+
+// DeadlinesStartedBy counts those of them whose deadline has started at or before t.
+func (c *Catalog) DeadlinesStartedBy(t time.Time) int { return c.deleted.countUpTo(t) }
+
+// NumScattered counts the files that wait to be copied because they are scattered.
+func (c *Catalog) NumScattered() int { return len(c.scattered) }
+
 // backward yields the files of a queue in reverse order.
-func (c *Catalog) backward(q Queue) iter.Seq[*File] {
+func (c *Catalog) backward(q queue) iter.Seq[*File] {
 	return func(yield func(*File) bool) {
 		for _, key := range slices.Backward(q) {
 			if !yield(c.Infos[uint32(key)]) {
@@ -326,8 +344,8 @@ func (c *Catalog) backward(q Queue) iter.Seq[*File] {
 	}
 }
 
-// Files yields the files of a queue in order.
-func (c *Catalog) Files(q Queue) iter.Seq[*File] {
+// files yields the files of a queue in order.
+func (c *Catalog) files(q queue) iter.Seq[*File] {
 	return func(yield func(*File) bool) {
 		for _, key := range q {
 			if !yield(c.Infos[uint32(key)]) {
@@ -337,10 +355,10 @@ func (c *Catalog) Files(q Queue) iter.Seq[*File] {
 	}
 }
 
-// Queue is a set of files, ordered by a rank (the upper 32 bits) and then by file number.
-type Queue []uint64
+// queue is a set of files, ordered by a rank (the upper 32 bits) and then by file number.
+type queue []uint64
 
-func (q *Queue) change(sign int64, rank, id uint32) {
+func (q *queue) change(sign int64, rank, id uint32) {
 	key := uint64(rank)<<32 | uint64(id)
 	i, _ := slices.BinarySearch(*q, key)
 	if sign > 0 {
@@ -354,14 +372,14 @@ func (q *Queue) change(sign int64, rank, id uint32) {
 // see Stats.ClampTimes.
 func Seconds(t time.Time) int64 { return monotime.Of(t).Seconds() }
 
-// CountUpTo counts the files with a rank up to t, in a queue that is ranked by time.
-func (q Queue) CountUpTo(t time.Time) int {
+// countUpTo counts the files with a rank up to t, in a queue that is ranked by time.
+func (q queue) countUpTo(t time.Time) int {
 	n, _ := slices.BinarySearch(q, uint64(max(Seconds(t)+1, 0))<<32)
 	return n
 }
 
 // countBelow counts the files with a lower rank.
-func (q Queue) countBelow(rank uint32) int {
+func (q queue) countBelow(rank uint32) int {
 	n, _ := slices.BinarySearch(q, uint64(rank)<<32)
 	return n
 }

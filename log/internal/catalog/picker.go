@@ -201,12 +201,12 @@ func (p *Picker) copyForInodes() Step {
 		return Step{}
 	}
 	c := p.Catalog
-	return p.copyFiles(c.Files(slices.Concat(c.eraseDeleted.files, c.eraseExpired.files)))
+	return p.copyFiles(c.files(slices.Concat(c.eraseDeleted.files, c.eraseExpired.files)))
 }
 
 func (p *Picker) eraseDead() Step {
 	c := p.Catalog
-	if s := p.erase(c.Files(c.eraseDeleted.files), math.MaxInt64); len(s.Files) > 0 {
+	if s := p.erase(c.files(c.eraseDeleted.files), math.MaxInt64); len(s.Files) > 0 {
 		return s
 	}
 	return p.erase(c.backward(c.eraseExpired.files), p.unerasedExcess())
@@ -224,15 +224,15 @@ func (p *Picker) copyEmptiest() Step {
 // lastResort frees space at a cost that only an outage justifies.
 func (p *Picker) lastResort() Step {
 	c := p.Catalog
-	queues := []Queue{c.reclaimable.files, c.copyExpired.files}
+	queues := []queue{c.reclaimable.files, c.copyExpired.files}
 	if p.Full {
 		queues = append(queues, c.barelyDead.files)
 	}
 	for _, q := range queues {
-		if s := p.copyFiles(c.Files(q)); len(s.Files) > 0 {
+		if s := p.copyFiles(c.files(q)); len(s.Files) > 0 {
 			return s
 		}
-		for f := range c.Files(q) {
+		for f := range c.files(q) {
 			if c.Erasable(f) && (!f.Erasure.SmallHoles || f.unerasedBytes() > 0) {
 				return Step{Kind: JobErase, Files: []*File{f}, SmallHoles: true}
 			}
@@ -248,7 +248,7 @@ func (p *Picker) defragment() Step {
 	if !p.Full {
 		limited.ReclaimSpace = p.SortSpace
 	}
-	return limited.copyFiles(p.Catalog.backward(p.Catalog.Scattered))
+	return limited.copyFiles(p.Catalog.backward(p.Catalog.scattered))
 }
 
 func (p *Picker) copyFiles(files iter.Seq[*File]) Step {
@@ -280,7 +280,7 @@ func (p *Picker) erase(files iter.Seq[*File], wanted int64) Step {
 func liveShare(f *File) float64 { return float64(f.Live) / float64(f.Live+f.DeadBytes()) }
 
 func (p *Picker) copyDeleted() (s Step) {
-	for f := range p.Catalog.Files(p.Catalog.reclaimable.files) {
+	for f := range p.Catalog.files(p.Catalog.reclaimable.files) {
 		if f.DeadBytes() <= f.Live && !p.needsSpace() || !p.extend(&s, f) {
 			break
 		}
@@ -329,7 +329,7 @@ func (p *Picker) purge() Step {
 	}
 	c := p.Catalog
 	var erasable []*File
-	for f := range c.Files(c.Deleted[:c.Deleted.CountUpTo(p.PurgeBefore)]) {
+	for f := range c.files(c.deleted[:c.deleted.countUpTo(p.PurgeBefore)]) {
 		if _, postponed := c.retryAt[f.ID]; postponed || p.busy[f.ID] {
 			continue
 		}
@@ -366,7 +366,7 @@ func (p *Picker) extend(s *Step, f *File) bool {
 // combine takes a full step of small files, if their records fit into one file of each retention class, so that the
 // number of files decreases.
 func (p *Picker) combine() (s Step) {
-	for f := range p.Catalog.Files(p.Catalog.small) {
+	for f := range p.Catalog.files(p.Catalog.small) {
 		if !p.busy[f.ID] {
 			s.Add(f)
 		}
@@ -398,7 +398,7 @@ func (p *Picker) Backlogs() (reclaim, sort int64) {
 
 // replaceCorrupt takes one corrupt file, so that a file which cannot be copied holds up no other.
 func (p *Picker) replaceCorrupt() (s Step) {
-	for f := range p.Catalog.Files(p.Catalog.Corrupt) {
+	for f := range p.Catalog.files(p.Catalog.corrupt) {
 		_, postponed := p.Catalog.retryAt[f.ID]
 		if f.Live > 0 && !postponed {
 			p.extend(&s, f)

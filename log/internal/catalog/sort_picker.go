@@ -38,19 +38,19 @@ type SortInputs struct {
 
 // sort takes the WAL files that are still in memory, and any older ones that are too few for a step of their own.
 func (p *Picker) sort() Step {
-	all, old := p.LevelZero()
+	all, old := p.levelZero()
 	if p.gather(p.Catalog.backward(old)).Complete {
 		all = all[len(old):]
 	}
-	return p.ifDue(p.gather(p.Catalog.Files(all)))
+	return p.ifDue(p.gather(p.Catalog.files(all)))
 }
 
 // merge takes files that have to be read from the disk. At level 0 it takes the newest, because the oldest may expire before their turn.
 func (p *Picker) merge() Step {
-	all, old := p.LevelZero()
+	all, old := p.levelZero()
 	for rest := p.Catalog.unsorted[len(all):]; len(rest) > 0; {
 		n := rest.countBelow(uint32(rest[0]>>32) + 1)
-		if s := p.ifDue(p.gather(p.Catalog.Files(rest[:n]))); len(s.Files) > 0 {
+		if s := p.ifDue(p.gather(p.Catalog.files(rest[:n]))); len(s.Files) > 0 {
 			return s
 		}
 		rest = rest[n:]
@@ -65,11 +65,17 @@ func (p *Picker) merge() Step {
 // sources, and each step would then take half of the remaining space.
 func (p *Picker) mayMerge() bool { return !p.LowSpace || p.Catalog.SmallFramesLive > 0 }
 
-// LevelZero returns the files of level 0, and those of them that have left the memory.
-func (p *Picker) LevelZero() (all, old Queue) {
+// levelZero returns the files of level 0, and those of them that have left the memory.
+func (p *Picker) levelZero() (all, old queue) {
 	c := p.Catalog
 	all = c.unsorted[:c.unsorted.countBelow(1)]
 	return all, all[:sort.Search(len(all), func(i int) bool { return c.Infos[uint32(all[i])].SealedAt > p.RecentAfter })]
+}
+
+// RecentFiles yields the files of level 0 that are still in memory, the oldest first.
+func (p *Picker) RecentFiles() iter.Seq[*File] {
+	all, old := p.levelZero()
+	return p.Catalog.files(all[len(old):])
 }
 
 // gather takes files of one rank until the step is complete. It leaves half of the free space to producers.

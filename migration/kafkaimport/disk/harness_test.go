@@ -144,7 +144,7 @@ func describe(t *testing.T, l *log.Log) (text string) {
 	for _, a := range aborted {
 		text += fmt.Sprintf(" aborted=%d-%d", a.First, a.Last)
 	}
-	if first, ok := l.FirstUnstable(); ok {
+	if first, _, ok := l.FirstUnstable(); ok {
 		text += fmt.Sprint(" open=", first)
 	}
 	return text
