@@ -41,7 +41,7 @@
 //   - Failure detection and controller elections: failure_detection.go, elections.go, vote_guard.go, standby.go,
 //     append_guard.go, timeouts.go, lease.go.
 //   - Diverged metadata: divergence.go, reload.go.
-//   - Bootstrap and node identity: initial_voters.go, claims.go, identity.go, restored.go.
+//   - Bootstrap and node identity: initial_voters.go, split_guard.go, identity.go, restored.go.
 //   - Membership: join.go, roles.go, voters.go, addresses.go, address_change.go.
 //   - The distribution tree: tree.go, tree_follow.go, tree_serve.go.
 //   - Recovery after the loss of a majority: recover.go, voter_fence.go.

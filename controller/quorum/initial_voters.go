@@ -40,7 +40,7 @@ import (
 // configuration {1, 2, 3}. If node 2 probes it only afterwards, node 2 writes nothing. It can still vote for node 1,
 // and then receives the same configuration from the leader.
 //
-// A node that lists no others bootstraps alone, unless an existing cluster claims it (claims.go).
+// A node that lists no others bootstraps alone, unless an existing cluster has it as a member (split_guard.go).
 
 const (
 	probeInterval         = 100 * time.Millisecond // between two passes over the initial voters
@@ -372,7 +372,7 @@ func (f *bootstrapper) checkAddresses() error {
 	}
 	clusterID := q.hello("").ClusterID
 	var errs []error
-	var claimed string // server ID of the one member that may have bootstrapped its own cluster (claims.go)
+	var notified string // server ID of the one member that may have bootstrapped its own cluster (split_guard.go)
 	for i, a := range results {
 		switch {
 		case errors.Is(a.err, errForeignRestore):
@@ -386,9 +386,9 @@ func (f *bootstrapper) checkAddresses() error {
 				q.options.Advertise, q.stream.advertise = list[i], list[i]
 			}
 		case clusterID != "" && a.ClusterID != "" && a.ClusterID != clusterID:
-			mayStart, err := q.stream.claims.claimAtStart(list[i], a.hello)
-			if mayStart && (claimed == "" || claimed == a.serverID()) {
-				claimed = a.serverID()
+			mayStart, err := q.stream.splitGuard.notifyAtStart(list[i], a.hello)
+			if mayStart && (notified == "" || notified == a.serverID()) {
+				notified = a.serverID()
 				continue
 			}
 			errs = append(errs, err, fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: this node belongs to cluster %s (from CLUSTER_ID or its data directory), but %s belongs to cluster %s",

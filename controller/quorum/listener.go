@@ -44,7 +44,7 @@ type stream struct {
 	serveTool      atomic.Pointer[func(net.Conn)] // nil if Kafka's tools are rejected
 	fence          *voterFence                    // nil on a stream that only dials
 	restores       *restoreGuard                  // nil on a stream that only dials
-	claims         *claims
+	splitGuard     *splitGuard
 	addresses      addressBook
 	standby        *standby // nil on a stream that only dials
 	spares         spares
@@ -79,7 +79,7 @@ func newStream(q *Quorum) *stream {
 		ctx: ctx, cancel: cancel, session: o.Defaults.Session(), noFastFencing: o.NoFastFencing,
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
-		self: q.hello, bootstrapState: q.bootstrapper.state, serve: q.serve, fence: &voterFence{q: q, startedEmpty: !q.hasRaftState()}, claims: &claims{q: q},
+		self: q.hello, bootstrapState: q.bootstrapper.state, serve: q.serve, fence: &voterFence{q: q, startedEmpty: !q.hasRaftState()}, splitGuard: &splitGuard{q: q},
 		accepted: make(chan net.Conn), closing: ctx.Done(), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q},
 	}
 }
@@ -169,7 +169,7 @@ func (s *stream) handshake(c net.Conn) {
 	resp.Rejection = s.fence.rejection(caller)
 	if resp.Rejection == "" {
 		resp.Rejection = resp.rejection(caller)
-		s.claims.check(caller, peer.Authenticated() || access&nodes.MetadataAccess != 0)
+		s.splitGuard.check(caller, peer.Authenticated() || access&nodes.MetadataAccess != 0)
 	}
 	resp.Info = s.info(caller)
 	challenge := ""
@@ -362,7 +362,7 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 	}
 	c, _, err := s.dialPeer(hostPort, wanted, purposeRaft, min(timeout, dialTimeout))
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		s.claims.redial(wanted, hostPort)
+		s.splitGuard.redial(wanted, hostPort)
 	}
 	return c, err
 }

@@ -263,7 +263,7 @@ func (q *Quorum) bootstrap(ctx context.Context) error {
 	if q.options.MustExist && empty {
 		return ErrNoState
 	}
-	if err := q.stream.claims.await(ctx); err != nil {
+	if err := q.stream.splitGuard.await(ctx); err != nil {
 		return err
 	}
 	if q.hasRaftState() || len(q.follower.storedAddresses()) > 0 {

@@ -84,7 +84,7 @@ type Options struct {
 	// that this release cannot read. The quorum stops working, and the process must exit.
 	OnFatal func(error)
 	// FixedAddress means that Listener has a configured port, so an existing cluster may know this node by it
-	// (claims.go).
+	// (split_guard.go).
 	FixedAddress bool
 	// OnFenced is called if this node must stop because its metadata is not the cluster's (voter_fence.go). If the error
 	// wraps controller.ErrDiverged, the node has to start again (reload.go). It may be nil.

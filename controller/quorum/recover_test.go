@@ -163,7 +163,7 @@ func TestCallerWithoutMetadataAccessStopsOnlyANewCluster(t *testing.T) {
 				_ = q.Close()
 				q = ready(t, n.open())
 			}
-			q.stream.claims.check(hello{NodeID: 2, ClusterID: "other", Wanted: serverID(1, [16]byte{9})}, false)
+			q.stream.splitGuard.check(hello{NodeID: 2, ClusterID: "other", Wanted: serverID(1, [16]byte{9})}, false)
 			if err := q.stream.fence.err(); (err == nil) != established {
 				t.Errorf("established %v: %v", established, err)
 			}

@@ -34,7 +34,7 @@ func (t Timeouts) withDefaults() Timeouts {
 	return t
 }
 
-// redial returns how long claims.redial continues after a refused connection. It is longer than Raft's pauses between
+// redial returns how long splitGuard.redial continues after a refused connection. It is longer than Raft's pauses between
 // two heartbeats or elections, so the probes continue for as long as Raft keeps dialing.
 func (t Timeouts) redial() time.Duration { return max(t.Election*5/2, time.Second) }
 

@@ -32,8 +32,8 @@ const (
 	noHistory = "new"
 )
 
-// voterFence stops a node whose metadata is not the cluster's: a voter that a recovery has removed, or a node that was
-// claimed (claims.go).
+// voterFence stops a node whose metadata is not the cluster's: a voter that a recovery has removed, or a node that has
+// received a membership notice (split_guard.go).
 type voterFence struct {
 	q            *Quorum
 	startedEmpty bool

@@ -69,9 +69,9 @@ type Guard struct {
 
 	conflicts conflicts
 
-	// stepping serializes the steps of the protocol, and guards claim.
-	stepping fifolock.Mutex
-	claim    claim
+	// stepping serializes the steps of the protocol, and guards candidacy.
+	stepping  fifolock.Mutex
+	candidacy candidacy
 }
 
 // outcome is the result of a refresh.
@@ -85,7 +85,7 @@ type outcome struct {
 func New(ctx context.Context, o Options) *Guard {
 	image := o.Image()
 	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID}
-	g.claim.initial = g.token().ID
+	g.candidacy.initial = g.token().ID
 	g.object = tokenPrefix + timeline.Root(image.ClusterID(), g.timeline)
 	if o.Warehouse {
 		g.object = warehousePrefix + g.object

@@ -10,10 +10,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// claim is a node's progress towards the permission to write. It exists only in memory, so every process, including a
+// candidacy is a node's progress towards the permission to write. It exists only in memory, so every process, including a
 // clone's, must establish ownership again.
-type claim struct {
-	initial  string    // the ID of the cluster's token when the claim began; a clone may have it too
+type candidacy struct {
+	initial  string    // the ID of the cluster's token when the candidacy began; a clone may have it too
 	owner    bool      // the store has been seen to hold a later token of this cluster
 	sequence uint64    // of the store's token, as last read
 	seenAt   time.Time // when that sequence number was first read
@@ -41,7 +41,7 @@ func (g *Guard) refresh() {
 		}
 		if err != nil {
 			if err != errUndecided {
-				g.claim.challenged.Challenge = "" // restarts the timeout: the owner may have been unable to respond
+				g.candidacy.challenged.Challenge = "" // restarts the timeout: the owner may have been unable to respond
 			}
 			g.last.Store(&outcome{err: err})
 			if err == errStale {
@@ -61,12 +61,12 @@ func olderController(err error) bool { return errors.Is(err, kafkaproto.ErrUnsup
 // the node may write, an error if it may not, and neither if the tokens must be compared again.
 //
 // After compare has succeeded, stored is missing, own, or a predecessor of own, unless own is Recovered. The node
-// becomes an owner when the store holds own, and own is newer than the claim: no copy of the disks from before this
+// becomes an owner when the store holds own, and own is newer than the candidacy: no copy of the disks from before this
 // startup can have that token. The first matching case then applies:
 //
 //  1. The store is behind the metadata, and this node may complete the advance. It may if it is an owner, or if the
 //     advance is unfinished. The terms of unfinished are: own was issued to replace exactly this stored token; it was
-//     issued after the claim began, and so by an owner or at the end of a challenge; and it is not left over from
+//     issued after the candidacy began, and so by an owner or at the end of a challenge; and it is not left over from
 //     before a recovery.
 //  2. A new token is needed without waiting. Either the store has none or it was released, so there is no owner to
 //     challenge. Or this node is an owner and must respond to a challenge. It gets no lease until it has.
@@ -80,11 +80,11 @@ func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err er
 	if err != nil {
 		return false, err
 	}
-	c := &g.claim
+	c := &g.candidacy
 	// A token never goes back, so this is another store, such as a mount that has returned. Ownership does not carry
 	// over.
 	if stored.exists() && stored.Sequence < c.sequence {
-		*c = claim{initial: own.ID}
+		*c = candidacy{initial: own.ID}
 	}
 	if stored.Sequence != c.sequence {
 		c.sequence = stored.Sequence
@@ -92,7 +92,7 @@ func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err er
 	}
 	current := stored.exists() && stored.ID == own.ID
 	c.owner = c.owner || current && own.ID != c.initial
-	// A token from before the claim needs a challenge even if it replaces the store's, because it may have been issued
+	// A token from before the candidacy needs a challenge even if it replaces the store's, because it may have been issued
 	// for a copy of this store.
 	unfinished := stored.ID == own.Replaces && own.ID != c.initial && !own.Recovered
 	switch {
@@ -164,7 +164,7 @@ func (g *Guard) challenge(ctx context.Context, now time.Time, own controller.Wri
 	if err := g.syncMetadata(ctx); err != nil || own != g.token() {
 		return err
 	}
-	c := &g.claim
+	c := &g.candidacy
 	switch {
 	case own.Recovered && c.challenged.exists() && c.challenged.ID != stored.ID:
 		conceded := own
@@ -196,7 +196,7 @@ func (g *Guard) issue(ctx context.Context, own controller.WriterToken, stored st
 // The caller must hold g.stepping, unless stored is the zero value.
 func (g *Guard) successor(own controller.WriterToken, stored storedToken) controller.WriterToken {
 	branch := g.randomID()
-	if stored.exists() && g.claim.owner {
+	if stored.exists() && g.candidacy.owner {
 		branch = own.Branch()
 	}
 	return controller.WriterToken{
@@ -210,7 +210,7 @@ func (g *Guard) successor(own controller.WriterToken, stored storedToken) contro
 func (g *Guard) Release(ctx context.Context) error {
 	g.stepping.Lock()
 	defer g.stepping.Unlock()
-	if !g.claim.owner {
+	if !g.candidacy.owner {
 		return nil
 	}
 	own, stored, err := g.compare(ctx)
