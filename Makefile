@@ -138,7 +138,7 @@ CONCURRENT = ./admin ./admin/api/... ./admin/internal/... ./admin/proxy ./admin/
   ./coordinator ./coordinator/shares/persister ./coordinator/txns/markerchannel ./embedded/... \
   ./internal/concurrency/coalesce ./internal/disk/diskspace ./internal/system/env ./internal/system/resources ./internal/testing/testwait \
   ./log/... ./migration/link/... ./node/... ./objstore ./objstore/backup ./objstore/diskless/... ./objstore/tier/remotelog $(CONCURRENT_ICEBERG) \
-  ./partition ./partition/interbroker ./security/audit ./security/certs ./security/jwks ./security/kerberos ./security/nodes
+  ./partition ./partition/interbroker ./partition/internal/worker ./security/audit ./security/certs ./security/jwks ./security/kerberos ./security/nodes
 # Iceberg's encoders start no goroutines. The tests of whole clusters use them concurrently.
 CONCURRENT_ICEBERG = ./objstore/iceberg ./objstore/iceberg/internal/table/...
 

@@ -102,9 +102,6 @@ type producePartition struct {
 	leaderHint partition.AppendResult // only LeaderID and LeaderEpoch are set; see addLeaders
 }
 
-// adminClientID is the client id with which Kafka's own tools may write to internal topics.
-const adminClientID = "__admin_client"
-
 // maxRecordErrors limits the per-record errors in one response. Further partitions get only an error code and a
 // message.
 const maxRecordErrors = 5000
@@ -279,10 +276,7 @@ func (p *produce) appendPartition(pp *producePartition, records []byte, frame *f
 	if err == nil && (p.req.Acks < -1 || p.req.Acks > 1) {
 		err = errAcks
 	}
-	if err == nil && kafkaproto.InternalTopic(part.TopicName()) && textOf(p.r.header.ClientID) != adminClientID {
-		err = kafkaproto.ErrInvalidTopicException
-	}
-	if err == nil && part.TopicName() == controller.LinkBackTopic {
+	if err == nil && reservedTopic(part.TopicName(), textOf(p.r.header.ClientID)) {
 		err = kafkaproto.ErrInvalidTopicException
 	}
 	converted := false

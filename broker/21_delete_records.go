@@ -9,7 +9,7 @@ package broker
 //   - The response is delayed until all replicas on live brokers have deleted the records, so that they cannot reappear
 //     after a failover. Partitions that have not finished by the request's timeout get REQUEST_TIMED_OUT, but their
 //     records are still deleted.
-//   - With backups, a request that arrives around the time of a round first waits for it (partition/backup_hold.go).
+//   - With backups, a request that arrives around the time of a round first waits for it (partition/internal/cleanup/backup.go).
 //   - A topic whose cleanup.policy is only compact gets POLICY_VIOLATION. Internal topics get INVALID_TOPIC_EXCEPTION.
 
 import (

@@ -300,3 +300,11 @@ func (r *request) operationsOnCluster() int32 {
 	}
 	return r.operations(kmsg.ACLResourceTypeCluster, clusterResource, clusterOperations)
 }
+
+// adminClientID is the client id with which Kafka's own tools may write to internal topics.
+const adminClientID = "__admin_client"
+
+// reservedTopic reports whether a client may not produce to a topic, whatever the ACLs allow.
+func reservedTopic(topic, clientID string) bool {
+	return topic == controller.LinkBackTopic || (kafkaproto.InternalTopic(topic) && clientID != adminClientID)
+}

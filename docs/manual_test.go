@@ -29,7 +29,7 @@ var generatedPages = []string{"cli.md", "configuration.md", "metrics.md"}
 // codeGuides are the pages that lead through the code. They name files by their paths from the repository's root.
 var codeGuides = []string{
 	"ARCHITECTURE.md", "HACKING.md", "../admin/README.md", "../broker/README.md", "../controller/README.md", "../internal/extension/README.md",
-	"../log/README.md", "../admin/telemetry/README.md", "site/README.md",
+	"../log/README.md", "../partition/README.md", "../admin/telemetry/README.md", "site/README.md",
 }
 
 func read(t *testing.T, path string) string {

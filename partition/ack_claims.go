@@ -1,110 +1,42 @@
 package partition
 
-// The replica's side of claims, which controller/ack_claims.go defines.
-//
-// A leader without a claim acknowledges an acks=1 append only once the high watermark has passed it, or the controller has stored the
-// claim, whichever comes first. If neither happens within claimSweepInterval or two, it notes the claim on its disk (ack_claims_note.go).
-//
-// A former leader compares its log with its successor's in its first fetch. If it has to truncate acknowledged records, it waits until the
-// controller knows. Otherwise it could crash in between, and would find nothing to truncate after its restart.
+// This file drives package ackclaim: it passes it a follower's fetch responses, and sends its updates. A leader consults it in withholdsAck.
 
 import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/testing/planted"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/ackclaim"
+	"github.com/streambus/streambus/partition/internal/worker"
 	"github.com/streambus/streambus/partition/replication"
 )
 
-// A leader closes its claim after minClaimIdle without an acks=1 write. If it needs another one within maxClaimIdle, it keeps that
-// claimIdleGrowth times as long, so that a slow but steady producer soon stops changing the metadata.
-const (
-	minClaimIdle    = 5 * time.Second
-	maxClaimIdle    = 20 * time.Minute
-	claimIdleGrowth = 4
-)
+// claimSweepInterval is how often the claims of this node are checked for idleness, and unsupported updates are repeated.
+const claimSweepInterval = 500 * time.Millisecond
 
-// claimPhase is the state of a replica's claim in one leader epoch.
-type claimPhase int8
-
-const (
-	// claimUnneeded is the phase of a follower without a claim, and of a leader that has not opened one. It may have inherited one.
-	claimUnneeded claimPhase = iota
-	claimOpening
-	claimOpen
-	// claimUnverified is the phase of a follower with a claim, until it has compared its log with the leader's.
-	claimUnverified
-	claimClosing
-)
-
-// claimState is what a replica knows about its claim. Partition.mu guards it.
-type claimState struct {
-	phase claimPhase
-	// proceeds is set if the replica no longer waits for the controller, although it still repeats its update: in claimOpening once the
-	// claim is noted, and in claimClosing if the controller runs release 0.8.0.
-	proceeds bool
-	// noted is set while the log directories have a claim that the controller may not know of (ack_claims_note.go). It outlasts the epoch.
-	noted   bool
-	closing controller.ClaimUpdate // in claimClosing
-	// end is the end of the records that this replica may have acknowledged as the leader, or counted as a follower, in an earlier epoch.
-	end kafkaproto.Offset
-
-	acknowledged kafkaproto.Offset // Partition.acknowledged since idleSince
-	idleSince    time.Duration
-	idleLimit    time.Duration
-	closedAt     time.Duration // 0 if it has closed none as the leader
-}
-
-// awaitsClaim reports whether an acks=1 append must wait for the claim, and then requests it. p.mu is held.
-func (p *Partition) awaitsClaim(pd *pendingAppend) bool {
-	c := &p.claim
-	if c.phase == claimOpen || p.isrState == nil || pd.nextOffset <= p.leader.HighWatermark() || planted.Is(planted.AcksWithoutClaim) {
-		return false
-	}
-	if c.phase == claimUnneeded {
-		c.phase = claimOpening
-		if c.closedAt != 0 && p.manager.elapsed()-c.closedAt < maxClaimIdle {
-			c.idleLimit = min(c.idleLimit*claimIdleGrowth, maxClaimIdle)
-		} else {
-			c.idleLimit = minClaimIdle
-		}
-		p.manager.claims.add(p)
-	}
-	return !c.proceeds
-}
-
-// endClaimEpoch is part of clearRole. p.mu is held.
-func (p *Partition) endClaimEpoch() {
-	c := &p.claim
-	switch {
-	case p.leading:
-		c.end = max(min(p.acknowledged, p.writtenEnd), p.leader.HighWatermark())
-	case p.follower != nil && c.phase == claimUnneeded:
-		c.end = p.writtenEnd
-	}
-	c.phase = claimUnneeded
-	c.proceeds = false
-	c.idleSince = 0
-}
-
-// resumeNotedClaim is called when a replica begins to lead. p.mu is held.
-func (p *Partition) resumeNotedClaim() {
-	if p.claim.noted {
-		p.claim.phase = claimOpening
-		p.manager.claims.add(p)
+// claimView returns the inputs for the decisions of p.claim. p.mu is held.
+func (p *Partition) claimView() ackclaim.Replica {
+	return ackclaim.Replica{
+		Leads: p.leading, Follows: p.follower != nil, Serves: p.unavailable == nil,
+		HighWatermark: p.leader.HighWatermark(), Acknowledged: p.acknowledged, LogEnd: p.writtenEnd,
 	}
 }
 
 // beginVerification is called when a replica begins to follow.
 func (f *followerState) beginVerification() {
-	m := f.p.manager
-	stored := controller.AckClaims{Image: m.image.Load()}.Has(f.p.id, m.nodeID)
-	f.p.mu.Lock()
-	defer f.p.mu.Unlock()
-	if f.p.follower == f && (stored || f.p.claim.noted) {
-		f.p.claim.phase = claimUnverified
-		f.claimed.Store(true)
+	p := f.p
+	stored := controller.AckClaims{Image: p.manager.image.Load()}.Has(p.id, p.manager.nodeID)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.follower == f {
+		p.claim.Follow(f.metadataLeader.epoch, stored)
+		f.claimed.Store(p.claim.Active())
 	}
 }
 
@@ -113,93 +45,176 @@ func (f *followerState) verifyClaim(leaderStart kafkaproto.Offset) {
 	if !f.claimed.Load() {
 		return
 	}
-	f.p.mu.Lock()
-	defer f.p.mu.Unlock()
-	end := f.p.claim.end
-	if deleted := f.sent.LastEpoch >= 0 && f.sent.Offset <= leaderStart; deleted || f.sent.Offset < end {
-		f.closeClaim(controller.ClaimUnverified, end)
-	} else {
-		f.closeClaim(controller.ClaimKept, end)
-	}
-}
-
-// mayTruncate reports whether a DoTruncate or DoReset may go ahead, and otherwise tells the controller what it would remove.
-func (f *followerState) mayTruncate(a replication.Action) bool {
-	if !f.claimed.Load() {
-		return true
-	}
-	f.p.mu.Lock()
-	defer f.p.mu.Unlock()
-	switch end := f.p.claim.end; {
-	case a.To < end && !planted.Is(planted.TruncationUnreported):
-		f.closeClaim(controller.ClaimTruncated, a.To)
-	case a.Do == replication.DoReset:
-		f.closeClaim(controller.ClaimUnverified, end)
-	default:
-		return true
-	}
-	return f.p.claim.proceeds || f.p.claim.phase != claimClosing
-}
-
-// closeClaim queues the update, unless there has been one in this epoch. p.mu is held.
-func (f *followerState) closeClaim(change controller.ClaimChange, offset kafkaproto.Offset) {
 	p := f.p
-	if p.follower == f && p.claim.phase == claimUnverified {
-		p.claim.phase = claimClosing
-		p.claim.closing = controller.ClaimUpdate{ID: p.id, LeaderEpoch: f.metadataLeader.epoch, Change: change, Offset: offset, Noted: p.claim.noted}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	deleted := f.sent.LastEpoch >= 0 && f.sent.Offset <= leaderStart
+	if p.follower == f && p.claim.Verify(f.sent.Offset, deleted) {
 		p.manager.claims.add(p)
 	}
 }
 
-// claimUpdate returns the update that is due, if any.
-func (p *Partition) claimUpdate(stored controller.AckClaims, now time.Duration) (_ controller.ClaimUpdate, due bool) {
+// mayTruncate reports whether a DoTruncate or DoReset may go ahead, and otherwise reports to the controller what it would remove.
+func (f *followerState) mayTruncate(a replication.Action) bool {
+	p := f.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := &p.claim
-	switch {
-	case c.phase == claimClosing:
-		return c.closing, true
-	case p.unavailable != nil:
-		return controller.ClaimUpdate{}, false
+	if p.follower != f {
+		return false
 	}
-	update := controller.ClaimUpdate{ID: p.id, LeaderEpoch: p.leader.Epoch(), Change: controller.ClaimOpened}
-	if c.phase == claimOpening {
-		return update, true
+	allowed, due := p.claim.Truncate(a.To, a.Do == replication.DoReset)
+	if due {
+		p.manager.claims.add(p)
 	}
-	if c.idleSince == 0 || c.acknowledged != p.acknowledged {
-		c.idleSince = now
-		c.acknowledged = p.acknowledged
-	}
-	committed := p.leader.HighWatermark() >= min(p.acknowledged, p.writtenEnd)
-	if !committed || now-c.idleSince < c.idleLimit || !stored.Has(p.id, p.manager.nodeID) { // the lookup is last, because it is slow
-		return update, false
-	}
-	if c.phase == claimOpen {
-		c.closedAt = now
-	}
-	c.phase = claimUnneeded // before the update is sent, because it may take effect without a response
-	update.Change = controller.ClaimKept
-	return update, true
+	return allowed
 }
 
-// claimUpdated handles an update that the controller has stored, or does not support.
-func (p *Partition) claimUpdated(u controller.ClaimUpdate, stored bool) {
-	p.mu.Lock()
-	c := &p.claim
-	opened := c.phase == claimOpening && u.Change == controller.ClaimOpened
-	if p.metadataLeader.epoch == u.LeaderEpoch && (opened || c.phase == claimClosing) {
-		switch {
-		case !stored:
-			c.proceeds = c.proceeds || !opened
-		case opened:
-			c.phase = claimOpen
-			c.idleSince = 0
-		default:
-			c.phase = claimUnneeded
-			p.follower.claimed.Store(false)
-		}
-		c.noted = c.noted && !stored
-		c.proceeds = c.proceeds && !stored
+// claimSender sends the updates of claims. A send may wait for a controller, and a note for a disk, so neither shares a worker with the sweep.
+type claimSender struct {
+	m                      *Manager
+	note                   claimNote
+	sender, sweeper, noter worker.Worker
+
+	stored      []kafkaproto.TopicPartition // this node's claims in the metadata, as of the last sweep; only the sender accesses it
+	storedStale atomic.Bool                 // they may have changed since
+
+	mu      sync.Mutex
+	waiting []*Partition // for the next round
+	repeats []*Partition // for the round after the next sweep
+	swept   bool         // the next round also visits the claims in the metadata
+	// These have been added since the last sweep, in the interval before it, and before that.
+	recent, earlier, overdue []*Partition
+}
+
+// add queues a partition that has an update.
+func (s *claimSender) add(p *Partition) {
+	s.mu.Lock()
+	s.waiting = append(s.waiting, p)
+	s.recent = append(s.recent, p)
+	s.mu.Unlock()
+	s.sender.Wake()
+	s.sweeper.WakeAfter(claimSweepInterval)
+}
+
+// metadataChanged is called after Manager.image has been replaced by one with other claims.
+func (s *claimSender) metadataChanged() {
+	s.storedStale.Store(true)
+	s.sweeper.WakeAfter(claimSweepInterval)
+}
+
+// sweep starts the periodic work, which requests the next sweep as long as any claims remain.
+func (s *claimSender) sweep() {
+	s.mu.Lock()
+	s.swept = true
+	s.overdue = append(s.overdue, s.earlier...)
+	s.earlier = s.recent
+	s.recent = nil
+	s.mu.Unlock()
+	s.sender.Wake()
+	s.noter.Wake()
+}
+
+// noteOverdue notes the claims that the controller has not stored in a whole interval.
+func (s *claimSender) noteOverdue() {
+	s.mu.Lock()
+	overdue := s.overdue
+	s.overdue = nil
+	pending := len(s.earlier) > 0
+	s.mu.Unlock()
+	failed, remain := s.note.update(overdue)
+	s.mu.Lock()
+	s.earlier = append(s.earlier, failed...)
+	s.mu.Unlock()
+	if pending || remain {
+		s.sweeper.WakeAfter(claimSweepInterval)
 	}
-	p.unlockAndNotify(false)
+}
+
+// sendRound sends the updates of the partitions that wait.
+func (s *claimSender) sendRound() {
+	s.mu.Lock()
+	partitions, swept := s.waiting, s.swept
+	if swept {
+		partitions = append(partitions, s.repeats...)
+		s.repeats = nil
+	}
+	s.waiting = nil
+	s.swept = false
+	s.mu.Unlock()
+	if swept {
+		partitions = s.appendStored(partitions)
+		if len(partitions) > 0 {
+			s.sweeper.WakeAfter(claimSweepInterval)
+		}
+	}
+	slices.SortStableFunc(partitions, func(a, b *Partition) int { return a.id.Compare(b.id) })
+	for chunk := range slices.Chunk(slices.Compact(partitions), maxProposed) {
+		s.send(chunk)
+	}
+}
+
+// appendStored appends the partitions in which the metadata has a claim of this node.
+func (s *claimSender) appendStored(partitions []*Partition) []*Partition {
+	if s.storedStale.Swap(false) {
+		s.stored = controller.AckClaims{Image: s.m.image.Load()}.Of(s.m.nodeID)
+	}
+	partitions = slices.Grow(partitions, len(s.stored))
+	for _, id := range s.stored {
+		if p, err := s.m.Partition(id); err == nil {
+			partitions = append(partitions, p)
+		}
+	}
+	return partitions
+}
+
+// send sends the updates that are due in one command, and passes the results to their partitions.
+func (s *claimSender) send(partitions []*Partition) {
+	m := s.m
+	claims := controller.AckClaims{Image: m.image.Load()}
+	c := controller.UpdateClaims{BrokerID: m.nodeID, BrokerEpoch: m.brokerEpoch()}
+	var due []*Partition
+	now := m.elapsed()
+	for _, p := range partitions {
+		p.mu.Lock()
+		update, ok := p.claim.Next(now, p.claimView(), func() bool { return claims.Has(p.id, m.nodeID) })
+		p.mu.Unlock()
+		if ok {
+			due = append(due, p)
+			c.Updates = append(c.Updates, update)
+		}
+	}
+	if len(due) == 0 {
+		return
+	}
+	value, err := m.submit(c)
+	unsupported := errors.Is(err, kafkaproto.ErrUnsupportedVersion) // expected until the controller is upgraded
+	if err != nil && !unsupported {
+		m.reportRetry("update_claims", err, "partitions", len(due))
+		env.Sleep(m.ctx, m.env.Clock, proposalBackoff)
+		s.mu.Lock()
+		s.waiting = append(s.waiting, due...)
+		s.mu.Unlock()
+		s.sender.Wake()
+		return
+	}
+	ids, _ := value.([]kafkaproto.TopicPartition)
+	outdated := slices.SortedFunc(slices.Values(ids), kafkaproto.TopicPartition.Compare)
+	for i, p := range due {
+		if _, found := slices.BinarySearchFunc(outdated, p.id, kafkaproto.TopicPartition.Compare); found {
+			continue // the metadata will end its leader epoch
+		}
+		p.mu.Lock()
+		p.claim.Responded(c.Updates[i], !unsupported)
+		if f := p.follower; f != nil {
+			f.claimed.Store(p.claim.Active())
+		}
+		p.unlockAndNotify(false)
+	}
+	if unsupported {
+		s.note.update(slices.Clone(due))
+		s.mu.Lock()
+		s.repeats = append(s.repeats, due...)
+		s.mu.Unlock()
+		s.sweeper.WakeAfter(claimSweepInterval)
+	}
 }

@@ -22,12 +22,12 @@ const (
 	allClaims = "*"
 )
 
-// claimNote keeps that note equal to the partitions with claimState.noted.
+// claimNote keeps that note equal to the partitions whose ackclaim.State is Noted.
 type claimNote struct {
 	m       *Manager
 	atStart map[string]bool // the words of the note; never modified
 
-	mu    sync.Mutex // acquired before Partition.mu, and held while the note is written
+	mu    sync.Mutex // held while the note is written
 	exist bool       // a directory may have a note
 }
 
@@ -59,15 +59,21 @@ func (n *claimNote) hadAtStart(id kafkaproto.TopicPartition) bool {
 func (n *claimNote) update(opening []*Partition) (failed []*Partition, remain bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	opening = slices.DeleteFunc(opening, func(p *Partition) bool { return !p.markClaimNoted() })
+	opening = slices.DeleteFunc(opening, func(p *Partition) bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return !p.claim.BeginNote()
+	})
 	if len(opening) == 0 && !n.exist {
 		return nil, false
 	}
 	var words []string
 	for _, p := range n.m.Partitions() {
-		if p.claimNoted() {
+		p.mu.Lock()
+		if p.claim.Noted() {
 			words = append(words, claimWord(p.id))
 		}
+		p.mu.Unlock()
 	}
 	text := strings.Join(words, ",")
 	var err error
@@ -85,31 +91,10 @@ func (n *claimNote) update(opening []*Partition) (failed []*Partition, remain bo
 		if unwritten[p.Dir()] { // a start reads the notes of all directories, so one that is full delays only its own partitions
 			failed = append(failed, p)
 		} else {
-			p.proceedWithNotedClaim()
+			p.mu.Lock()
+			p.claim.NoteWritten()
+			p.unlockAndNotify(false)
 		}
 	}
 	return failed, n.exist
-}
-
-// markClaimNoted reports whether the replica is a leader that waits for its claim.
-func (p *Partition) markClaimNoted() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	waits := p.claim.phase == claimOpening && !p.claim.proceeds
-	p.claim.noted = p.claim.noted || waits
-	return waits
-}
-
-func (p *Partition) claimNoted() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.claim.noted
-}
-
-func (p *Partition) proceedWithNotedClaim() {
-	p.mu.Lock()
-	if p.claim.phase == claimOpening && p.claim.noted {
-		p.claim.proceeds = true
-	}
-	p.unlockAndNotify(false)
 }

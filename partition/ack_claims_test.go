@@ -2,6 +2,7 @@ package partition
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -9,9 +10,11 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
+	"github.com/streambus/streambus/internal/testing/invariants"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/internal/ackclaim"
 	"github.com/streambus/streambus/partition/replication"
 )
 
@@ -37,7 +40,7 @@ func TestSteadyWritesKeepOneClaim(t *testing.T) {
 		if b := p.manager.Backlogs(t.Context(), time.Minute); len(b) != 0 {
 			t.Errorf("with a follower that catches up: %+v", b)
 		}
-		time.Sleep(2 * minClaimIdle)
+		time.Sleep(2 * ackclaim.MinIdle)
 		if c.claimed(p.id, 1) {
 			t.Error("an idle leader keeps its claim")
 		}
@@ -72,6 +75,18 @@ func TestFormerLeaderReportsTheRecordsThatItTruncates(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAcknowledgementWithoutAClaimBreaksTheInvariant(t *testing.T) {
+	defer func(enabled bool) { invariants.Enabled = enabled }(invariants.Enabled)
+	invariants.Enabled = true
+	defer func() {
+		if text, _ := recover().(string); !strings.Contains(text, "without a claim") {
+			t.Errorf("the panic is %q", text)
+		}
+	}()
+	p := &Partition{manager: &Manager{env: env.System()}, isrState: &isrState{}}
+	p.noteAcknowledged(1)
 }
 
 // replicasOn returns the assignment of n partitions with the same replicas.
@@ -156,9 +171,9 @@ func BenchmarkClaimSweep(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		s.mu.Lock()
-		s.sweep = true
+		s.swept = true
 		s.mu.Unlock()
-		s.run()
+		s.sendRound()
 	}
 	if open := len(controller.AckClaims{Image: c.image()}.Of(1)); open != partitions {
 		b.Errorf("%d claims are open", open)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/concurrency/bufferpool"
+	"github.com/streambus/streambus/internal/testing/invariants"
+	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition/replication"
@@ -257,6 +259,35 @@ func (p *Partition) canComplete(pd *pendingAppend) bool {
 	return true
 }
 
+// withholdsAck reports whether an append that has reached its target must still wait, because the successor in a handover lacks it, or
+// because no ack claim covers it. It then requests the claim. p.mu is held.
+func (p *Partition) withholdsAck(pd *pendingAppend) bool {
+	switch {
+	case pd.acks != replication.AcksLeader:
+		return false
+	case p.handover != nil && pd.nextOffset > p.handover.successorEnd:
+		return true
+	case p.claim.Covers() || p.isrState == nil || pd.nextOffset <= p.leader.HighWatermark() || planted.Is(planted.AcksWithoutClaim):
+		return false
+	}
+	if p.claim.Open(p.manager.elapsed()) {
+		p.manager.claims.add(p)
+	}
+	return true
+}
+
+// noteAcknowledged is called for each append that is acknowledged with acks=1. p.mu is held.
+func (p *Partition) noteAcknowledged(next kafkaproto.Offset) {
+	if invariants.Enabled && p.isrState != nil && !planted.Is(planted.AcksWithoutClaim) { // see controller/ack_claims.go
+		high := p.leader.HighWatermark()
+		invariants.Check(next <= high || p.claim.Covers(), "%s acknowledges up to %d without a claim, above the high watermark %d", p.id, next, high)
+	}
+	if p.isrState != nil && p.leader.HighWatermark() >= p.acknowledged {
+		p.replicatedAt = p.manager.elapsed() // the followers of an idle partition do not report that they are still caught up
+	}
+	p.acknowledged = max(p.acknowledged, next)
+}
+
 // ackQueueIndex returns the index in Partition.acks of the queue in which an append waits.
 func ackQueueIndex(acks int16) int {
 	if acks == replication.AcksAll {
@@ -370,4 +401,12 @@ func (c completionList) completeAll() {
 		pd.complete()
 		pd = succ
 	}
+}
+
+// recordErrors returns the per-record errors in err, for clients that display them (KIP-467).
+func recordErrors(err error) []kafkaproto.RecordError {
+	if e, ok := errors.AsType[*kafkaproto.RecordErrors](err); ok {
+		return e.Records
+	}
+	return nil
 }

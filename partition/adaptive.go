@@ -105,8 +105,8 @@ func (p *Partition) updateReliance(image *controller.Image, part *controller.Par
 	p.log().DeferSyncs(relies)
 	p.mu.Lock()
 	if s := p.isrState; s != nil {
-		p.watchActivity(part, wanted != nil)
-		p.wantProtectors(part)
+		s.watchActivity(part, wanted != nil)
+		s.wantProtectors(part)
 		// The response to a proposal may be ahead of the metadata.
 		relies = relies && part.PartitionEpoch == s.isr.PartitionEpoch() && !s.protectorsDue()
 	}
@@ -122,33 +122,34 @@ func (p *Partition) updateReliance(image *controller.Image, part *controller.Par
 		}
 	}
 	highChanged := p.unavailable == nil && p.leader.RelyOn(members, p.manager.now())
-	p.maybeProposeProtectors()
+	if p.isrState != nil {
+		p.isrState.maybeProposeProtectors()
+	}
 	n := p.collectNotifications(highChanged, changed) // followers may have to sync
 	p.mu.Unlock()
 	n.notify()
 }
 
 // watchActivity begins or ends the search for idle periods. A partition starts as busy if it has just been created or has protectors, so
-// that a failover changes the metadata only of those that are in use. p.mu is held.
-func (p *Partition) watchActivity(part *controller.Partition, protectable bool) {
-	a := &p.isrState.activity
+// that a failover changes the metadata only of those that are in use.
+func (s *isrState) watchActivity(part *controller.Partition, protectable bool) {
+	a := &s.activity
 	if !protectable {
 		a.partition = nil
 		return
 	}
 	if a.lastWrite == 0 && (part.LeaderEpoch == 0 || len(part.Protectors) > 0) {
-		a.lastWrite = p.manager.elapsed()
+		a.lastWrite = s.p.manager.elapsed()
 		a.writes = busyAfter
 	}
 	a.partition = part
 	if !a.idle() {
-		p.watchDeadline(a.idleAt())
+		s.p.watchDeadline(a.idleAt())
 	}
 }
 
-// wantProtectors makes a change of the protectors due if they differ from the wanted ones. p.mu is held.
-func (p *Partition) wantProtectors(part *controller.Partition) {
-	s := p.isrState
+// wantProtectors makes a change of the protectors due if they differ from the wanted ones.
+func (s *isrState) wantProtectors(part *controller.Partition) {
 	var wanted []int32
 	if s.activity.partition != nil && !s.activity.idle() {
 		wanted = part.ISR
@@ -158,13 +159,13 @@ func (p *Partition) wantProtectors(part *controller.Partition) {
 	}
 }
 
-// noteWrite is called when a leader's log has grown. p.mu is held.
-func (p *Partition) noteWrite() {
-	if p.isrState == nil || !p.topic.Load().adaptive {
+// noteWrite is called when a leader's log has grown.
+func (s *isrState) noteWrite() {
+	if !s.p.topic.Load().adaptive {
 		return
 	}
-	a := &p.isrState.activity
-	now := p.manager.elapsed()
+	a := &s.activity
+	now := s.p.manager.elapsed()
 	gap := now - a.lastWrite
 	a.lastWrite = now
 	if !a.idle() {
@@ -182,26 +183,24 @@ func (p *Partition) noteWrite() {
 	}
 	a.relapses = min(a.relapses+1, maxRelapses)
 	if a.partition != nil {
-		p.wantProtectors(a.partition)
-		p.watchDeadline(a.idleAt())
+		s.wantProtectors(a.partition)
+		s.p.watchDeadline(a.idleAt())
 	}
 }
 
-// endRelianceIfIdle is called at the partition's deadlines. The log defers its syncs until the metadata has the change, which delays a
-// write in between by 50 ms at most. p.mu is held.
-func (p *Partition) endRelianceIfIdle(now time.Duration) {
-	if p.isrState == nil || p.unavailable != nil {
-		return
-	}
-	switch a := &p.isrState.activity; {
+// endRelianceIfIdle is called at a leader's deadlines. The log defers its syncs until the metadata has the change, which delays a
+// write in between by 50 ms at most.
+func (s *isrState) endRelianceIfIdle(now time.Duration) {
+	p := s.p
+	switch a := &s.activity; {
 	case a.partition == nil || a.idle():
 	case now < a.idleAt():
 		p.watchDeadline(a.idleAt())
 	default:
 		a.writes = 0
 		p.leader.RelyOn(nil, p.manager.now()) // stricter, so the high watermark stays
-		p.wantProtectors(a.partition)
-		p.maybeProposeProtectors()
+		s.wantProtectors(a.partition)
+		s.maybeProposeProtectors()
 	}
 }
 
@@ -214,11 +213,11 @@ func (s *isrState) protectorsDue() bool {
 	return s.protectors != nil && s.protectors.partitionEpoch == s.isr.PartitionEpoch()
 }
 
-// maybeProposeProtectors must follow each report of positions. p.mu is held.
-func (p *Partition) maybeProposeProtectors() {
-	if s := p.isrState; s != nil && s.protectorsDue() && p.unavailable == nil && s.isr.Pending() == nil && p.leader.Settled() {
+// maybeProposeProtectors must follow each report of positions.
+func (s *isrState) maybeProposeProtectors() {
+	if s.protectorsDue() && s.p.unavailable == nil && s.isr.Pending() == nil && s.p.leader.Settled() {
 		s.isr.ProposeProtectors(s.protectors.to)
-		p.enqueueProposal()
+		s.enqueueProposal()
 	}
 }
 

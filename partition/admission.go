@@ -14,7 +14,7 @@ package partition
 //	resuming       has just been paused, with no lease (resume.go)  are accepted only if a follower has to confirm them
 //	serving                                                         are accepted
 //
-// A write that the state permits must also suit the topic, and min.insync.replicas. During `link back`, a topic accepts only markers.
+// A write that the state permits must also suit the topic, and min.insync.replicas. A topic may accept only markers for a while.
 //
 // A held append is a rejection whose response waits in Partition.held until the state ends, and can then name the new leader. An earlier
 // response would send the producer back here, and use up its retries. Other writes continue during a handover. Coordinators and mirrors
@@ -67,7 +67,7 @@ type leaderView struct {
 	acksErr       error // of replication.Leader.Admit
 	mirror        bool
 	registryOwned bool
-	goingBack     bool
+	onlyMarkers   error // see topicSettings
 }
 
 var (
@@ -77,9 +77,6 @@ var (
 
 	// errImportRollback is retriable, so producers continue if the rollback is cancelled.
 	errImportRollback error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes during streambus import back")
-
-	// errLinkBack is retriable for the same reason.
-	errLinkBack error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes because of streambus link back")
 
 	// errHeld is the only error whose response waits.
 	errHeld error = kafkaproto.ErrNotLeaderOrFollower.With("the leadership is being handed over")
@@ -106,8 +103,8 @@ func decideWrite(v leaderView, w write) error {
 		return errAwaitingTieredStorage
 	case v.state == rollingBack:
 		return errImportRollback
-	case v.goingBack && w.source != fromMarker:
-		return errLinkBack
+	case v.onlyMarkers != nil && w.source != fromMarker:
+		return v.onlyMarkers
 	case v.state == handingOver && w.awaitsResponse():
 		return errHeld
 	case v.acksErr != nil:
@@ -139,7 +136,7 @@ func (p *Partition) admitLocked(w write) error {
 	t := p.topic.Load()
 	v := leaderView{
 		unavailable: p.unavailable, epoch: p.metadataLeader.epoch, acksErr: p.leader.Admit(w.acks), mirror: t.mirror, registryOwned: t.registryOwned,
-		goingBack:    t.goingBack,
+		onlyMarkers:  t.onlyMarkers,
 		hasFollowers: p.isrState != nil && len(p.isrState.isr.Members()) > 1,
 		lacksLease:   p.manager.authority.evaluate(p) != replication.Confirmed,
 	}

@@ -26,7 +26,7 @@ func TestWhichWritesALeaderAccepts(t *testing.T) {
 		"handing over while resuming": {leaderView{state: handingOver, lacksLease: true, hasFollowers: true}, [...]error{noLease, noLease, errHeld, nil, nil, noLease}},
 		"resuming":                    {leaderView{state: resuming, lacksLease: true, hasFollowers: true}, [...]error{noLease, noLease, nil, nil, nil, noLease}},
 		"resuming alone":              {leaderView{state: resuming, lacksLease: true}, all(noLease)},
-		"going back":                  {leaderView{goingBack: true}, [...]error{errLinkBack, errLinkBack, errLinkBack, nil, errLinkBack, errLinkBack}},
+		"going back":                  {leaderView{onlyMarkers: errLinkBack}, [...]error{errLinkBack, errLinkBack, errLinkBack, nil, errLinkBack, errLinkBack}},
 		"a mirror":                    {leaderView{mirror: true}, [...]error{ErrMirror, ErrMirror, ErrMirror, ErrMirror, ErrMirror, nil}},
 		"the registry's topic":        {leaderView{registryOwned: true}, [...]error{errRegistryOwned, errRegistryOwned, errRegistryOwned, nil, nil, noMirror}},
 	} {

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/partition/internal/validate"
 	"github.com/streambus/streambus/partition/replication"
 )
 
@@ -44,8 +45,7 @@ type AppendRequest struct {
 	Here log.Publisher
 
 	// Schemas validates a client's schema ids if the topic requires it. Nil if the broker has no schema registry.
-	Schemas   topicconfig.Validator
-	inspector kafkaproto.RecordInspector
+	Schemas topicconfig.Validator
 
 	// Sampler belongs to the client's connection. If it is nil, the batches are validated fully, whatever message.validation says.
 	Sampler *Sampler
@@ -85,7 +85,7 @@ var emptyResult = AppendResult{
 //
 // An append with acks=all takes these steps:
 //
-//  1. admit decides whether the leader accepts it (admission.go), validate checks the batches, and pack may compress them.
+//  1. admit decides whether the leader accepts it (admission.go), validateAppend checks the batches, and pack may compress them.
 //  2. appendToLog passes the batches to the log, which checks sequence numbers, detects duplicates, assigns offsets and
 //     starts the write (log/wal_writer.go). The first batch of a transaction is verified with its coordinator
 //     beforehand (appendVerified).
@@ -114,13 +114,14 @@ func (p *Partition) Append(r AppendRequest) {
 	}
 	t := p.topic.Load()
 	pd.sampled = t.sampled
-	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
+	batches := validate.Request{Records: r.Records, Client: r.Client, Version: r.Version, Now: kafkaproto.Timestamp(now.UnixMilli())}
+	data, err := t.validateAppend(p, &r, &batches)
 	if err == nil && r.AdmitProducer != nil {
 		err = admitProducers(data, p.log(), r.AdmitProducer)
 	}
 	if err != nil {
 		if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrRecordListTooLarge) {
-			t.traffic.bytesRejected.Add(uint64(len(r.Records)))
+			t.traffic.bytesRejected.Add(uint64(len(batches.Records)))
 		}
 		pd.reject(err)
 		return
@@ -140,7 +141,7 @@ func (p *Partition) Append(r AppendRequest) {
 		p.manager.diskless.Flush(p.manager.ctx)
 	}
 	if t.packs && r.Client {
-		data = p.pack(pd, data)
+		data = p.packing.pack(pd, data)
 	}
 	p.appendValid(pd, data, &r, now)
 }
@@ -158,7 +159,7 @@ func (p *Partition) appendValid(pd *pendingAppend, data []byte, r *AppendRequest
 		if r.Version >= produceAddsPartitions {
 			a.TransactionVersion = 2
 		}
-		p.appendVerified(pd, a, r)
+		p.verifications.appendVerified(pd, a, r)
 		return
 	}
 	p.submit(pd, a)

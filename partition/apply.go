@@ -61,8 +61,8 @@ func (m *Manager) apply(next *controller.Image, c controller.Changes) {
 		m.resumeMoves()
 	}
 	m.applied = true
-	m.proposals.logs.metadataChanged(c)     // reports the logs of leaderless partitions (log_reports.go)
-	m.proposals.disks.metadataChanged(s, c) // reports replicas on slow disks (slow_disks.go)
+	m.logReports.metadataChanged(c) // reports the logs of leaderless partitions (log_reports.go)
+	m.disks.metadataChanged(s, c)   // reports replicas on slow disks (slow_disks.go)
 	if (controller.AckClaims{Image: next}).Changed(c) {
 		m.claims.metadataChanged()
 	}
@@ -233,8 +233,11 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 	settings = s.m.referencing.adjust(t.ID, settings)
 	settings.packs = settings.permitsPacking() && canPack(s.next)
 	settings.writesBlocked = s.next.BackStep() != ""
-	settings.goingBack = s.next.GoingBack() && !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost()
-	settings.log.SuspendRetention = settings.goingBack && !settings.log.Tiered // local retention loses no record
+	settings.onlyMarkers = nil
+	if s.next.GoingBack() && !kafkaproto.InternalTopic(t.Name) && !t.KeepsLost() {
+		settings.onlyMarkers = errLinkBack
+	}
+	settings.log.SuspendRetention = settings.onlyMarkers != nil && !settings.log.Tiered // local retention loses no record
 	if old != nil {
 		settings.traffic = old.settings.traffic
 	}
@@ -428,4 +431,26 @@ func (s *applyStep) deleteLogs(ids []kafkaproto.TopicPartition) {
 	for _, id := range ids {
 		delete(s.m.lostLogs, id)
 	}
+}
+
+// discardStaleCopy deletes the existing log of a compacted partition that a reassignment is adding to this node. The log may date from
+// an earlier assignment that ended while the node was down, and tombstones and markers have been expiring since. An interrupted copy
+// looks the same, and starts over too. Without a leader the log stays, because it may be the best copy left.
+func (s *applyStep) discardStaleCopy(w missingLog) error {
+	self := s.m.nodeID
+	p, ok := s.next.Partition(w.id)
+	if !ok || !w.into.settings.log.Compact || p.Leader == controller.NoLeader {
+		return nil
+	}
+	if !slices.Contains(p.Adding, self) || slices.Contains(p.ISR, self) || slices.Contains(p.ELR, self) {
+		return nil
+	}
+	for _, d := range s.m.dirs {
+		if d.hasLog(w.id) && d.Failed() == nil {
+			if err := deleteDurably(d, w.id); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -1,15 +1,14 @@
 package partition
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/config"
-	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/system/pause"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/worker"
 	"github.com/streambus/streambus/partition/replication"
 )
 
@@ -45,11 +44,9 @@ type authorityChecker struct {
 	confirmedPauses atomic.Int64
 	resumeLimit     atomic.Pointer[resumeLimit] // nil again once check finds that the broker has authority
 
-	mu     sync.Mutex // guards timer and closed; no other lock is acquired under it
-	timer  env.Timer
-	closed bool
+	worker worker.Worker // runs check
 
-	// Only the timer accesses these.
+	// Only check accesses these.
 	reported leaseState
 	hadLease bool // false on a starting broker
 }
@@ -189,7 +186,7 @@ func (a *authorityChecker) check() {
 	if a.resuming() {
 		resumed := a.tryResume()
 		if !resumed {
-			a.checkAfter(authorityCheckInterval)
+			a.worker.WakeAfter(authorityCheckInterval)
 			return
 		}
 	}
@@ -209,25 +206,8 @@ func (a *authorityChecker) check() {
 		a.updateAll()
 	}
 	if m.lacksLease() {
-		a.checkAfter(authorityCheckInterval)
+		a.worker.WakeAfter(authorityCheckInterval)
 	} else {
-		a.checkAfter(max(end.Sub(m.now()), time.Millisecond))
-	}
-}
-
-func (a *authorityChecker) checkAfter(d time.Duration) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !a.closed {
-		a.timer = a.m.env.Clock.AfterFunc(d, a.check)
-	}
-}
-
-func (a *authorityChecker) close() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.closed = true
-	if a.timer != nil {
-		a.timer.Stop()
+		a.worker.WakeAfter(max(end.Sub(m.now()), time.Millisecond))
 	}
 }

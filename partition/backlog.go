@@ -30,7 +30,7 @@ func (m *Manager) Backlogs(ctx context.Context, wait time.Duration) (backlogs []
 	claims := controller.AckClaims{Image: m.image.Load()}
 	for _, p := range m.Partitions() {
 		p.mu.Lock()
-		if p.claim.phase != claimUnneeded || claims.Has(p.id, m.nodeID) {
+		if p.claim.Active() || claims.Has(p.id, m.nodeID) {
 			backlogs = append(backlogs, Backlog{Partition: p, End: min(p.acknowledged, p.writtenEnd)})
 		}
 		p.mu.Unlock()
@@ -59,13 +59,12 @@ func (p *Partition) backlogAt(end kafkaproto.Offset) Backlog {
 	if p.unavailable != nil || p.isrState == nil || p.leader.HighWatermark() >= end {
 		return b
 	}
-	followers := p.followersInSync()
+	followers := p.isrState.followersInSync()
 	b.Lagging = slices.DeleteFunc(slices.Clone(followers), func(id int32) bool { return p.leader.EndOf(id) >= end })
 	b.Unreplicated = len(b.Lagging) == len(followers)
 	return b
 }
 
-// followersInSync is called with p.mu held, on a leader with other replicas.
-func (p *Partition) followersInSync() []int32 {
-	return slices.DeleteFunc(slices.Clone(p.isrState.isr.Members()), func(id int32) bool { return id == p.manager.nodeID })
+func (s *isrState) followersInSync() []int32 {
+	return slices.DeleteFunc(slices.Clone(s.isr.Members()), func(id int32) bool { return id == s.p.manager.nodeID })
 }

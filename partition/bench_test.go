@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/internal/validate"
 )
 
 // BenchmarkAppend measures the path from the broker to the log's queue and back, with eight requests in flight. The
@@ -99,20 +101,18 @@ func BenchmarkReadAtEnd(b *testing.B) {
 
 // BenchmarkValidate measures the validation of a batch.
 func BenchmarkValidate(b *testing.B) {
-	t := &topicSettings{keepCodec: true}
-	t.config.TimestampAfterMax, t.config.TimestampBeforeMax = time.Hour, 1<<63-1
-	t.config.MaxMessageBytes = 1 << 20
+	rules := validate.NewRules(&config.TopicConfig{CompressionType: "producer", TimestampAfterMax: time.Hour, TimestampBeforeMax: 1<<63 - 1, MaxMessageBytes: 1 << 20}, false)
 	for _, n := range []int{10, 1000} {
 		values := make([]string, n)
 		for i := range values {
 			values[i] = strings.Repeat("x", 100)
 		}
-		r := &AppendRequest{Records: batch(values...), Client: true, Version: 13}
+		r := &validate.Request{Records: batch(values...), Client: true, Version: 13, Now: testTime}
 		b.Run(map[int]string{10: "10x100B", 1000: "1000x100B"}[n], func(b *testing.B) {
 			b.SetBytes(int64(len(r.Records)))
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := t.validate(r, testTime); err != nil {
+				if _, err := rules.Validate(r); err != nil {
 					b.Fatal(err)
 				}
 			}

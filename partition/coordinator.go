@@ -60,8 +60,8 @@ func (r *CoordinatorAppend) appendTo(p *Partition) (*log.Log, log.Appended, erro
 // appendLocked is appendTo with p.roleMu held.
 func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, error) {
 	t := p.topic.Load()
-	if n := len(r.Records); n > t.segmentBytes() {
-		return nil, log.Appended{}, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", n, t.config.SegmentBytes)
+	if err := t.batches.CheckSize(len(r.Records)); err != nil {
+		return nil, log.Appended{}, err
 	}
 	if err := p.admit(write{fromCoordinator, replication.AcksAll, r.Epoch}); err != nil {
 		return nil, log.Appended{}, err

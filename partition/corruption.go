@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -9,6 +8,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/internal/worker"
 )
 
 // corruptionCheckBytes is how much of a log is verified, starting at a suspect offset. One fetch may return that much.
@@ -20,22 +20,20 @@ const maxSuspects = 1000
 
 // corruptionChecker verifies suspect offsets, and starts the repair of corrupt replicas. An offset is suspect if a
 // follower has received a batch with a wrong CRC there, a read has failed, or the storage engine has marked a range as
-// unreadable (a hole). One goroutine runs while there is work.
+// unreadable (a hole).
 //
-// If a log is corrupt, the goroutine requests the controller to remove the replica from the ISR, and to elect another
+// If a log is corrupt, it requests the controller to remove the replica from the ISR, and to elect another
 // leader if this node leads. That begins a new leader epoch, in which this node is a follower: it truncates the log
 // before the corruption and fetches the remainder again (followerState.start).
 type corruptionChecker struct {
 	m            *Manager
+	worker       worker.Worker
 	refetches    sync.Map // *Partition to *refetch
 	uncleanStart bool     // Options.Unproven
 
 	mu      sync.Mutex
 	waiting map[*Partition]kafkaproto.Offset
 	offline []kafkaproto.TopicPartition // replicas in directories that are offline
-	running bool
-	closed  bool
-	wg      sync.WaitGroup
 }
 
 // add schedules the verification of a log at an offset. Any goroutine may call it. It does nothing on a node without a
@@ -46,7 +44,7 @@ func (s *corruptionChecker) add(p *Partition, at kafkaproto.Offset) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || len(s.waiting) >= maxSuspects {
+	if len(s.waiting) >= maxSuspects {
 		return
 	}
 	if s.waiting == nil {
@@ -55,15 +53,7 @@ func (s *corruptionChecker) add(p *Partition, at kafkaproto.Offset) {
 	if first, ok := s.waiting[p]; !ok || at < first {
 		s.waiting[p] = at
 	}
-	s.startWorker()
-}
-
-// startWorker starts the goroutine unless it is already running. s.mu is held.
-func (s *corruptionChecker) startWorker() {
-	if !s.running {
-		s.running = true
-		s.wg.Go(s.run)
-	}
+	s.worker.Wake()
 }
 
 // reportOffline requests the controller to remove offline replicas from their ISRs and ELRs. It omits partitions that
@@ -73,23 +63,20 @@ func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 		return
 	}
 	ids = s.m.replaceable(ids)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed || len(ids) == 0 {
+	if len(ids) == 0 {
 		return
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.offline = append(s.offline, ids...)
-	s.startWorker()
+	s.worker.Wake()
 }
 
 // replaceable returns those of the partitions that have a leader, have this node in their ISR or ELR, and could be led
 // by another active broker.
 func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto.TopicPartition) {
 	image := m.image.Load()
-	other := func(id int32) bool {
-		b, ok := image.Broker(id)
-		return ok && b.Active() && id != m.nodeID
-	}
+	other := func(id int32) bool { return id != m.nodeID && image.Active(id) }
 	for _, id := range ids {
 		if p, ok := image.Partition(id); ok && p.Leader != controller.NoLeader && isEligible(p, m.nodeID) &&
 			(slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.ELR, other)) {
@@ -100,28 +87,21 @@ func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto
 }
 
 func (s *corruptionChecker) run() {
-	for {
-		s.mu.Lock()
-		suspects, offline := s.waiting, s.offline
-		s.waiting, s.offline = nil, nil
-		if len(suspects)+len(offline) == 0 || s.closed {
-			s.running = false
-			s.mu.Unlock()
-			return
+	s.mu.Lock()
+	suspects, offline := s.waiting, s.offline
+	s.waiting, s.offline = nil, nil
+	s.mu.Unlock()
+	var corrupt []kafkaproto.TopicPartition
+	for p, at := range suspects {
+		if p.needsRepairAt(at) {
+			corrupt = append(corrupt, p.id)
 		}
-		s.mu.Unlock()
-		var corrupt []kafkaproto.TopicPartition
-		for p, at := range suspects {
-			if p.needsRepairAt(at) {
-				corrupt = append(corrupt, p.id)
-			}
-		}
-		if len(corrupt) > 0 {
-			s.reportCorrupt(corrupt)
-		}
-		if len(offline) > 0 && s.submit(offline) != nil {
-			s.m.env.Clock.AfterFunc(s.m.replica.backoff, func() { s.reportOffline(offline) })
-		}
+	}
+	if len(corrupt) > 0 {
+		s.reportCorrupt(corrupt)
+	}
+	if len(offline) > 0 && s.submit(offline) != nil {
+		s.m.env.Clock.AfterFunc(s.m.replica.backoff, func() { s.reportOffline(offline) })
 	}
 }
 
@@ -158,10 +138,7 @@ func (s *corruptionChecker) reportCorrupt(ids []kafkaproto.TopicPartition) {
 }
 
 func (s *corruptionChecker) submit(ids []kafkaproto.TopicPartition) error {
-	self, _ := s.m.broker(s.m.nodeID)
-	ctx, cancel := context.WithTimeout(s.m.ctx, s.m.replica.lag)
-	defer cancel()
-	_, err := s.m.quorum.Submit(ctx, controller.ReplicasCorrupted{BrokerID: s.m.nodeID, BrokerEpoch: self.Epoch, Partitions: ids})
+	_, err := s.m.submit(controller.ReplicasCorrupted{BrokerID: s.m.nodeID, BrokerEpoch: s.m.brokerEpoch(), Partitions: ids})
 	s.m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
 	return err
 }
@@ -188,11 +165,4 @@ func (m *Manager) eligible(id kafkaproto.TopicPartition) bool {
 
 func isEligible(p *controller.Partition, node int32) bool {
 	return slices.Contains(p.ISR, node) || slices.Contains(p.ELR, node)
-}
-
-func (s *corruptionChecker) close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.wg.Wait()
 }

@@ -103,7 +103,9 @@ func (p *Partition) expireOverdue(at, now time.Duration) {
 		p.watchDeadline(next)
 	}
 	handoverExpired := handingOver && p.handover == nil
-	p.endRelianceIfIdle(now)
+	if p.isrState != nil && p.unavailable == nil {
+		p.isrState.endRelianceIfIdle(now)
+	}
 	p.mu.Unlock()
 	expired.completeAll()
 	if handoverExpired {

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"cmp"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -211,7 +212,7 @@ func (s *applyStep) stopIfDirFailed(p *Partition, part *controller.Partition) bo
 
 // reportLost reports the replicas that cannot be served to the controller.
 func (s *applyStep) reportLost() {
-	defer s.m.proposals.offline.start(s.next)
+	defer s.m.offlineReports.start(s.next)
 	if len(s.lost) == 0 {
 		return
 	}
@@ -226,7 +227,7 @@ func (s *applyStep) reportLost() {
 		s.emitOffline(first, errDirOffline)
 	}
 	s.m.corruption.reportOffline(s.lost)
-	s.m.proposals.logs.replicasOffline()
+	s.m.logReports.replicasOffline()
 }
 
 var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the replica's data directory is offline, missing or corrupt")
@@ -234,14 +235,7 @@ var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the replica's data dir
 // reportLostAgain repeats the reports of reportLost, because there may have been no other eligible leader the first
 // time.
 func (m *Manager) reportLostAgain() {
-	ids := make([]kafkaproto.TopicPartition, 0, len(m.lostLogs))
-	for id := range m.lostLogs {
-		ids = append(ids, id)
-	}
-	if len(ids) > 0 {
-		slices.SortFunc(ids, kafkaproto.TopicPartition.Compare)
-		m.corruption.reportOffline(ids)
-	}
+	m.corruption.reportOffline(slices.SortedFunc(maps.Keys(m.lostLogs), kafkaproto.TopicPartition.Compare))
 }
 
 // resolveMoves finishes, discards or prepares to resume the moves that an earlier process began. If two directories

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/partition/internal/validate"
 	"github.com/streambus/streambus/partition/replication"
 )
 
@@ -83,7 +84,7 @@ func (p *Partition) admitReferences(references []byte) error {
 	return p.manager.diskless.Admit(references)
 }
 
-// validateReference replaces validate for a reference from a gateway, which has validated the records.
+// validateReference replaces the validation of a reference from a gateway, which has validated the records.
 func validateReference(r *AppendRequest) ([]byte, error) {
 	b, err := kafkaproto.SingleBatch(r.Records)
 	if err != nil {
@@ -108,13 +109,14 @@ func (m *Manager) NewValidator(topic string, configs map[string]string) Validato
 // leader, it does not wait for a schema that was just registered.
 func (v Validator) Validate(r AppendRequest) ([]byte, error) {
 	t := v.settings
+	batches := validate.Request{Records: r.Records, Client: r.Client, Version: r.Version, Now: kafkaproto.Timestamp(v.clock.Now().UnixMilli())}
 	if t.validation.Enabled() {
 		if r.Schemas == nil {
 			return nil, errNoRegistry
 		}
-		r.inspector = r.Schemas.Inspector(t.name, t.validation)
+		batches.Inspector = r.Schemas.Inspector(t.name, t.validation)
 	}
-	data, err := t.validate(&r, kafkaproto.Timestamp(v.clock.Now().UnixMilli()))
+	data, err := t.batches.Validate(&batches)
 	kafkaproto.ClearPackedMarks(data)
 	return data, err
 }

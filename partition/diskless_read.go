@@ -4,7 +4,6 @@ package partition
 
 import (
 	"context"
-	"errors"
 	"math"
 	"time"
 
@@ -161,83 +160,4 @@ func (p *Partition) awaitRecords(from, bound kafkaproto.Offset, maxBytes int, de
 			return nil, kafkaproto.ErrRequestTimedOut.With("the object store has not returned offset %d", from)
 		}
 	}
-}
-
-var errFound = errors.New("found")
-
-// findDiskless is log.Log.FindTimestamp for a diskless partition. The references' headers locate the batch, and its
-// records are then read from the store.
-func (p *Partition) findDiskless(at kafkaproto.Timestamp, bound kafkaproto.Offset, deadline time.Time) (log.TimestampOffset, bool, error) {
-	search := log.BatchSearch{UpTo: bound, Since: at, Match: func(kafkaproto.Batch) bool { return true }}
-	for {
-		found, ok, err := search.First(p.log())
-		if !ok || err != nil {
-			return found, false, err
-		}
-		read, err := p.awaitRecords(found.Offset, p.log().Ends().Written, 1, deadline)
-		if err != nil {
-			return found, false, err
-		}
-		batch, err := read.Append(nil)
-		read.Release()
-		if err != nil || len(batch) == 0 {
-			return found, false, err
-		}
-		err = kafkaproto.RecordTimestamps(batch, func(r kafkaproto.Record) error {
-			if r.Timestamp < at || r.Offset < found.Offset || r.Offset >= bound {
-				return nil
-			}
-			found.Offset = r.Offset
-			found.Timestamp = r.Timestamp
-			return errFound
-		})
-		if errors.Is(err, errFound) {
-			return found, true, nil
-		} else if err != nil {
-			return found, false, err
-		}
-		search.From = read.Next // the matching records are below the log start offset
-	}
-}
-
-// findDisklessMax returns the first record with the largest timestamp. Unlike for other tiered topics, the search
-// includes tiered storage, because the local log is often empty.
-func (p *Partition) findDisklessMax(v snapshot, bound kafkaproto.Offset, deadline time.Time) (ListResult, error) {
-	local, ok, err := p.log().FindMaxTimestamp(v.high)
-	if err != nil {
-		return noListResult, p.readError(err)
-	}
-	high := kafkaproto.NoTimestamp
-	if ok {
-		high = local.Timestamp
-	}
-	if ends := p.log().Ends(); ends.Start < ends.Local {
-		t := p.tiering.Load()
-		if t == nil {
-			return noListResult, p.readError(errNoStore)
-		}
-		tiered, ok := t.lead.MaxTimestamp()
-		if !ok {
-			return noListResult, offsetNotAvailable
-		}
-		high = max(high, tiered)
-	}
-	// The record with that timestamp may be deleted, or not due yet. A binary search then finds the largest among the others.
-	best := noListResult
-	for low, at := kafkaproto.Timestamp(0), high; low <= high && low >= 0; at = low + (high-low)/2 {
-		found, err := p.findByTime(v, at, v.high, deadline)
-		switch {
-		case err != nil:
-			return found, err
-		case found.Offset < 0:
-			high = at - 1
-		default:
-			best = found
-			low = found.Timestamp + 1
-		}
-	}
-	if best.Offset < 0 || best.Offset >= bound {
-		return p.searchResult(v, local, false, nil)
-	}
-	return best, nil
 }

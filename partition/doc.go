@@ -11,18 +11,9 @@
 // A log has three positions instead of one log end offset: written, in the file, and flushed (kafkaproto.Positions). A
 // branch under planted.Is is a bug that only the simulator can enable.
 //
-// Read partition.go first, for the state and its locks. Then:
+// README.md has the map of the files and the order of the locks. Read partition.go first, for the state of a replica.
 //
-//   - Produce: append.go (Partition.Append lists the steps), admission.go (when a write is accepted), acks.go and flush.go.
-//   - Fetch: read.go and waiter.go.
-//   - A change of leader: apply.go, then becomeLeader in partition.go and becomeFollower in following.go. While a
-//     partition has no leader: log_reports.go. Before a planned change: handover.go.
-//   - ISR changes: insync.go and proposals.go.
-//   - Followers: fetchers.go, fetch_cycle.go, fetch_response.go and following_truncate.go.
-//   - Serving without a controller: authority.go.
-//   - The object store: tiering.go, store_wait.go and stray_references.go.
-//
-// Package internal/slowdisk decides whether a log directory is far slower than its peers.
-//
-// Package replication decides the high watermark and the ISR. Package interbroker sends requests to other nodes.
+// Package replication decides the high watermark and the ISR. Package interbroker sends requests to other nodes. In internal, ackclaim
+// decides when acks=1 needs the controller, cleanup delays the removal of records, validate checks batches, slowdisk compares disks, and
+// worker runs background work.
 package partition

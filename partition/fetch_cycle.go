@@ -408,8 +408,7 @@ func (fc *fetchCycle) request(now time.Time) (req *kmsg.FetchRequest, early bool
 	s := &fc.m.replica
 	req = kmsg.NewPtrFetchRequest()
 	req.ReplicaID = fc.m.nodeID
-	self, _ := fc.m.broker(fc.m.nodeID)
-	req.ReplicaState.ID, req.ReplicaState.Epoch = fc.m.nodeID, self.Epoch
+	req.ReplicaState.ID, req.ReplicaState.Epoch = fc.m.nodeID, fc.m.brokerEpoch()
 	req.MinBytes, req.MaxBytes = s.minBytes, s.responseSize
 	// The request that opens a session must not wait, because no partition can be added before its response.
 	if (!full || fc.sessionless) && fc.partitionsInSession > 0 {

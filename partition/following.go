@@ -217,7 +217,7 @@ func (f *followerState) update(change func(*replication.Follower)) {
 	high := f.machine.HighWatermark()
 	n := notifications{p: p, highChanged: high != before, high: high}
 	if n.highChanged && f.consumedAt != 0 {
-		n.wake = p.disarmWaiters(true, false)
+		n.wake = p.waiters.disarm(true, false)
 	}
 	p.mu.Unlock()
 	n.notify()

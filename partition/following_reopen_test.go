@@ -33,7 +33,7 @@ func TestReplicasAgreeOnTransactionThatSpansTheEndOfTieredStorage(t *testing.T) 
 				u.mustProduce(u.id, "next")
 				for node := int32(1); node <= 2; node++ {
 					l := u.on(node, u.id).log()
-					if first, open := l.FirstUnstable(); open || l.Ends().Start != 0 {
+					if first, _, open := l.FirstUnstable(); open || l.Ends().Start != 0 {
 						t.Errorf("node %d: the first unstable offset is %d (open: %v); ends %+v", node, first, open, l.Ends())
 					}
 				}
@@ -57,7 +57,7 @@ func TestReplicaKeepsItsStartWhenLogsDivergeInTieredStorage(t *testing.T) {
 			}}})
 		})
 		l := u.on(1, u.id).log()
-		if first, open := l.FirstUnstable(); !open || first != 0 || l.Ends().Start != 0 {
+		if first, _, open := l.FirstUnstable(); !open || first != 0 || l.Ends().Start != 0 {
 			t.Errorf("the first unstable offset is %d (open: %v), want 0; ends %+v", first, open, l.Ends())
 		}
 	})

@@ -51,7 +51,7 @@ func TestFollowerDropsDivergenceBelowLeaderStart(t *testing.T) {
 		c.net.isolate(1, false)
 		c.do(controller.UnfenceBroker{ID: 1, Epoch: c.nodes[1].epoch})
 		c.inSync(id, 3)
-		if first, open := c.on(1, id).log().FirstUnstable(); open {
+		if first, _, open := c.on(1, id).log().FirstUnstable(); open {
 			t.Errorf("a transaction is open from offset %d", first)
 		}
 	})

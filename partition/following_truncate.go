@@ -88,7 +88,7 @@ func (f *followerState) truncateDiverged(to kafkaproto.Offset) error {
 			}
 			defer resume()
 		}
-		p.compactable.Store(0) // a mirror's CompactionGrant covered the records before the truncation
+		p.Holds.RevokeGrant()
 		// Each replica compacts independently, so the leader may still have the records that this one has dropped.
 		switch compacted, err := truncation.RemovesCompacted(); {
 		case err != nil:

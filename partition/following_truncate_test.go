@@ -65,7 +65,7 @@ func TestReplicasAgreeOnTransactionsAfterUncleanElection(t *testing.T) {
 				u.nodes[1].start()
 			})
 			for node := int32(1); node <= 2; node++ {
-				if first, open := u.on(node, u.id).log().FirstUnstable(); !open || first != 0 {
+				if first, _, open := u.on(node, u.id).log().FirstUnstable(); !open || first != 0 {
 					t.Errorf("node %d: the first unstable offset is %d (open: %v), want 0", node, first, open)
 				}
 			}

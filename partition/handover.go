@@ -23,7 +23,6 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/partition/replication"
 )
 
 var errHandoverExpired = errors.New("no new leader was announced in time, so this broker accepts writes again")
@@ -311,23 +310,6 @@ func (p *Partition) endHandover(now time.Duration) (next time.Duration) {
 		p.handover = nil
 	}
 	return 0
-}
-
-// noteAcknowledged is called for each append that is acknowledged with acks=1. p.mu is held.
-func (p *Partition) noteAcknowledged(next kafkaproto.Offset) {
-	if p.isrState != nil && p.leader.HighWatermark() >= p.acknowledged {
-		p.replicatedAt = p.manager.elapsed() // the followers of an idle partition do not report that they are still caught up
-	}
-	p.acknowledged = max(p.acknowledged, next)
-}
-
-// withholdsAck reports whether an append that has reached its target must still wait, because the chosen successor lacks it, or because
-// the controller does not know yet that this leader has such records. p.mu is held.
-func (p *Partition) withholdsAck(pd *pendingAppend) bool {
-	if pd.acks != replication.AcksLeader {
-		return false
-	}
-	return (p.handover != nil && pd.nextOffset > p.handover.successorEnd) || p.awaitsClaim(pd)
 }
 
 // allFarBehind reports whether each of the followers lacks acknowledged records, and has for some time. p.mu is held.

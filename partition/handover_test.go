@@ -109,7 +109,7 @@ func TestChoiceOfASuccessor(t *testing.T) {
 func TestSlowDiskShortensOnlyItsOwnHandovers(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		_, p := behindCluster(t, "always", 1, 2, 3)
-		disks := &p.manager.proposals.disks
+		disks := &p.manager.disks
 		for _, slow := range []*Dir{new(Dir), p.Dir()} {
 			synctest.Wait() // the monitor's next check replaces the status
 			disks.mu.Lock()
@@ -189,5 +189,5 @@ func TestHandoverIsNotThrottled(t *testing.T) {
 func lacksSuccessor(p *Partition) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.isrState != nil && p.allFarBehind(p.followersInSync())
+	return p.isrState != nil && p.allFarBehind(p.isrState.followersInSync())
 }

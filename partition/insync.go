@@ -11,7 +11,7 @@ import (
 )
 
 // isrState is the state with which a leader manages its ISR. It exists only if the partition has other replicas.
-// Partition.mu guards it. replication.ISR has the rules and their reasons. An ISR change takes these steps:
+// Partition.mu guards it and its methods. replication.ISR has the rules and their reasons. An ISR change takes these steps:
 //
 //  1. A follower's fetch (updateFollowerState) or the periodic check (checkISR) finds that a replica should join or
 //     leave.
@@ -21,6 +21,7 @@ import (
 //  4. The response (handleProposalResult) or the new metadata (applyDecision), whichever arrives first, makes it the
 //     known ISR. After a shrink, the high watermark may then advance and complete waiting appends.
 type isrState struct {
+	p        *Partition
 	isr      replication.ISR
 	replicas []int32
 	queued   bool // the proposal in flight is in the proposalSender's queue
@@ -46,7 +47,7 @@ func (p *Partition) startISR(d replication.Decided) {
 		p.isrState = nil
 		return
 	}
-	p.isrState = &isrState{isr: replication.NewISR(p.manager.nodeID, d, p.manager.runningTime()), replicas: d.Replicas}
+	p.isrState = &isrState{p: p, isr: replication.NewISR(p.manager.nodeID, d, p.manager.runningTime()), replicas: d.Replicas}
 }
 
 // applyDecision applies the controller's decision on the replicas and the ISR within the leader epoch, and reports
@@ -60,24 +61,24 @@ func (p *Partition) applyDecision(d replication.Decided) bool {
 		return false
 	}
 	p.isrState.replicas = d.Replicas
-	return p.applyISR()
+	return p.isrState.applyISR()
 }
 
 // applyISR passes the ISR to p.leader, and reports whether the high watermark advanced. Assign must precede CountToo.
-// Otherwise a replica that has just joined the ISR would not count for the high watermark between the two calls. p.mu
-// is held.
-func (p *Partition) applyISR() bool {
-	s := p.isrState
+// Otherwise a replica that has just joined the ISR would not count for the high watermark between the two calls.
+func (s *isrState) applyISR() bool {
+	p := s.p
 	highChanged := p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: s.isr.Members()})
-	return p.leader.CountToo(s.isr.CountedToo(p.isrView(p.manager.runningTime()))) || highChanged
+	return p.leader.CountToo(s.isr.CountedToo(s.view(p.manager.runningTime()))) || highChanged
 }
 
-// isrView returns the inputs for ISR decisions. now is Manager.runningTime, like all times of replication.ISR. p.mu is held.
-func (p *Partition) isrView(now time.Time) replication.View {
+// view returns the inputs for ISR decisions. now is Manager.runningTime, like all times of replication.ISR.
+func (s *isrState) view(now time.Time) replication.View {
+	p := s.p
 	rules := p.topic.Load().rules
 	return replication.View{
 		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.writtenEnd, EpochStart: p.leader.EpochStart(),
-		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(p.isrState.replicas),
+		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(s.replicas),
 		MinInSync: rules.MinInSync, Slow: p.manager.slowReplicasOf(p.id),
 	}
 }
@@ -113,14 +114,18 @@ func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderE
 	highChanged := false
 	if p.unavailable == nil && p.leader.Epoch() == epoch {
 		p.leader.SetTime(p.manager.now)
-		if highChanged, res.Err = p.recordFetch(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
+		s := p.isrState
+		if s != nil {
+			highChanged, res.Err = s.recordFetch(r.ReplicaID, r.BrokerEpoch, positions)
+		}
+		if res.Err == nil {
 			highChanged = p.leader.ReportPositions(r.ReplicaID, positions) || highChanged
 			// A new log start offset wakes the same waiters, because DeleteRecords waits for the low watermark.
 			highChanged = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || highChanged
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
-			highChanged = p.maybePropose() || highChanged
-			p.maybeProposeProtectors()
-			if s := p.isrState; s != nil {
+			if s != nil {
+				highChanged = s.maybePropose() || highChanged
+				s.maybeProposeProtectors()
 				s.sessions.set(r.ReplicaID, r.Session)
 				member = slices.Contains(s.isr.Members(), r.ReplicaID)
 			}
@@ -133,12 +138,9 @@ func (p *Partition) updateFollowerState(r *ReadRequest, epoch kafkaproto.LeaderE
 }
 
 // recordFetch passes a fetch to replication.ISR, updates the replicas that count for the high watermark, and reports
-// whether it advanced. After an error, the caller must ignore the fetch's positions. p.mu is held.
-func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaproto.Positions) (highChanged bool, err error) {
-	s := p.isrState
-	if s == nil {
-		return false, nil
-	}
+// whether it advanced. After an error, the caller must ignore the fetch's positions.
+func (s *isrState) recordFetch(id int32, brokerEpoch int64, positions kafkaproto.Positions) (highChanged bool, err error) {
+	p := s.p
 	now := p.manager.runningTime()
 	if brokerEpoch <= 0 {
 		brokerEpoch = replication.AnyBrokerEpoch
@@ -151,27 +153,24 @@ func (p *Partition) recordFetch(id int32, brokerEpoch int64, positions kafkaprot
 		p.leader.Forget(id)
 	}
 	if s.canChange() {
-		highChanged = p.leader.CountToo(s.isr.CountedToo(p.isrView(now)))
+		highChanged = p.leader.CountToo(s.isr.CountedToo(s.view(now)))
 	}
 	return highChanged, nil
 }
 
 // maybePropose proposes an ISR change if one is due after a fetch, and reports whether the high watermark advanced.
-// p.mu is held.
-func (p *Partition) maybePropose() bool {
-	if s := p.isrState; s == nil || !s.canChange() || s.isr.Pending() != nil {
-		return false
-	}
-	return p.proposeNow(p.manager.runningTime())
+func (s *isrState) maybePropose() bool {
+	return s.canChange() && s.isr.Pending() == nil && s.proposeNow(s.p.manager.runningTime())
 }
 
 // proposeNow queues a proposal if the ISR should change, and reports whether the high watermark advanced. It leaves the
-// leader's ISR unchanged, because only the controller's decision may remove a member. p.mu is held.
-func (p *Partition) proposeNow(now time.Time) bool {
+// leader's ISR unchanged, because only the controller's decision may remove a member.
+func (s *isrState) proposeNow(now time.Time) bool {
+	p := s.p
 	if p.leader.Held() {
 		return false
 	}
-	s, v := p.isrState, p.isrView(now)
+	v := s.view(now)
 	if _, due := s.isr.Propose(v); !due {
 		return false
 	}
@@ -179,14 +178,14 @@ func (p *Partition) proposeNow(now time.Time) bool {
 		p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: memberIDs(s.isr.Pending().ISR)})
 	}
 	highChanged := p.leader.CountToo(s.isr.CountedToo(v))
-	p.enqueueProposal()
+	s.enqueueProposal()
 	return highChanged
 }
 
-func (p *Partition) enqueueProposal() {
-	if !p.isrState.queued {
-		p.isrState.queued = true
-		p.manager.proposals.add(p)
+func (s *isrState) enqueueProposal() {
+	if !s.queued {
+		s.queued = true
+		s.p.manager.proposals.add(s.p)
 	}
 }
 
@@ -195,13 +194,14 @@ func (p *Partition) enqueueProposal() {
 // stopped sends no fetch that could trigger it.
 func (p *Partition) checkISR(now time.Time) {
 	p.mu.Lock()
-	if p.unavailable != nil || p.isrState == nil {
+	s := p.isrState
+	if p.unavailable != nil || s == nil {
 		p.mu.Unlock()
 		return
 	}
-	highChanged := p.leader.CountToo(p.isrState.isr.CountedToo(p.isrView(now)))
-	highChanged = p.proposeNow(now) || highChanged
-	p.maybeProposeProtectors()
+	highChanged := p.leader.CountToo(s.isr.CountedToo(s.view(now)))
+	highChanged = s.proposeNow(now) || highChanged
+	s.maybeProposeProtectors()
 	p.unlockAndNotify(highChanged)
 }
 
@@ -235,10 +235,10 @@ func (p *Partition) handleProposalResult(proposal replication.Proposal, d replic
 		if err == nil {
 			p.isrState.replicas = d.Replicas
 		}
-		highChanged = p.applyISR()
+		highChanged = p.isrState.applyISR()
 	}
 	if retry {
-		p.enqueueProposal()
+		p.isrState.enqueueProposal()
 	}
 	p.unlockAndNotify(highChanged)
 }

@@ -1,15 +1,13 @@
 package partition
 
 import (
-	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/concurrency/backoff"
-	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/worker"
 )
 
 const (
@@ -21,16 +19,13 @@ const (
 
 // logReporter sends controller.ReportLogs while a partition of this node has no leader, so that an election can compare
 // the logs of its replicas. It also reports the offline replicas of partitions that this node leads, so that they lose
-// their leader. Manager.applyMu guards its fields.
+// their leader. Manager.applyMu guards its flags and repeats.
 type logReporter struct {
 	m       *Manager
-	running bool
-	changed bool // the metadata has changed since the last report
+	worker  worker.Worker
 	waiting bool // a partition may need a report
 	confirm bool // another broker was fenced, and the controller must learn that this one is alive
 	repeats int
-	timer   env.Timer
-	wg      sync.WaitGroup
 }
 
 // metadataChanged starts a report if the changes require one. Manager.applyMu is held.
@@ -55,41 +50,20 @@ func (r *logReporter) replicasOffline() {
 
 func (r *logReporter) restart() {
 	r.repeats = 0
-	r.changed = true
-	r.start()
+	if r.waiting || r.confirm {
+		r.worker.Wake()
+	}
 }
 
 func (r *logReporter) leaderless(p *controller.Partition) bool {
 	return p.Leader == controller.NoLeader && hasReplica(p, r.m.nodeID)
 }
 
-// close is called after Manager.ctx is cancelled.
-func (r *logReporter) close() {
-	r.m.applyMu.Lock()
-	r.stopTimer()
-	r.m.applyMu.Unlock()
-	r.wg.Wait()
-}
-
-func (r *logReporter) stopTimer() {
-	if r.timer != nil {
-		r.timer.Stop()
-		r.timer = nil
-	}
-}
-
-func (r *logReporter) start() {
-	r.stopTimer()
-	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && (r.waiting || r.confirm) {
-		r.running = true
-		r.wg.Go(r.run)
-	}
-}
-
 func (r *logReporter) run() {
 	m := r.m
 	m.applyMu.Lock()
-	r.changed = false
+	delay := backoff.Delay(minReportInterval, maxReportInterval, r.repeats)
+	r.repeats++
 	self, registered := m.image.Load().Broker(m.nodeID)
 	logs, waiting := r.collect()
 	r.waiting = waiting
@@ -100,19 +74,8 @@ func (r *logReporter) run() {
 	if registered && (len(logs) > 0 || confirm) {
 		m.reportRetry("report_logs", r.send(self.Epoch, logs), "partitions", len(logs))
 	}
-
-	m.applyMu.Lock()
-	defer m.applyMu.Unlock()
-	r.running = false
-	if r.changed {
-		r.start()
-	} else if waiting && m.ctx.Err() == nil {
-		r.timer = m.env.Clock.AfterFunc(backoff.Delay(minReportInterval, maxReportInterval, r.repeats), func() {
-			m.applyMu.Lock()
-			defer m.applyMu.Unlock()
-			r.repeats++
-			r.start()
-		})
+	if waiting {
+		r.worker.WakeAfter(delay)
 	}
 }
 
@@ -121,9 +84,7 @@ func (r *logReporter) send(brokerEpoch int64, logs []controller.LogReport) error
 	for {
 		chunk := logs[:min(len(logs), maxLogsPerReport)]
 		logs = logs[len(chunk):]
-		ctx, cancel := context.WithTimeout(m.ctx, m.replica.lag)
-		_, err := m.quorum.Submit(ctx, controller.ReportLogs{BrokerID: m.nodeID, BrokerEpoch: brokerEpoch, Logs: chunk})
-		cancel()
+		_, err := m.submit(controller.ReportLogs{BrokerID: m.nodeID, BrokerEpoch: brokerEpoch, Logs: chunk})
 		if err != nil || len(logs) == 0 {
 			return err
 		}

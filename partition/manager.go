@@ -16,6 +16,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/objstore/tier/remotelog"
+	"github.com/streambus/streambus/partition/internal/cleanup"
+	"github.com/streambus/streambus/partition/internal/worker"
 )
 
 // Options holds the dependencies of a Manager. Env, Dirs and Config are required.
@@ -96,40 +98,44 @@ type Events struct {
 
 // Manager owns the replicas of this node. It corresponds to Kafka's ReplicaManager.
 type Manager struct {
-	env          env.Env
-	nodeID       int32
-	dirs         []*Dir
-	dirLost      bool
-	diverged     []*controller.Image
-	config       *config.Config
-	events       Events
-	verifier     Verifier
-	started      time.Time
-	deadlines    deadlines
-	quorum       Quorum
-	peers        Peers
-	lease        func() time.Time
-	authority    authorityChecker
-	carrier      *remotelog.Carrier
-	diskless     *diskless.Service
-	replica      replicaSettings
-	proposals    proposalSender
-	claims       claimSender
-	fetchers     fetcherManager
-	corruption   corruptionChecker
-	moves        moveScheduler
-	throttles    replicationThrottles
-	moveThrottle throttle        // limits the copying between directories
-	ctx          context.Context // cancelled by Close
-	cancel       context.CancelFunc
+	env                 env.Env
+	nodeID              int32
+	dirs                []*Dir
+	dirLost             bool
+	diverged            []*controller.Image
+	config              *config.Config
+	events              Events
+	verifier            Verifier
+	started             time.Time
+	deadlines           deadlines
+	quorum              Quorum
+	peers               Peers
+	lease               func() time.Time
+	authority           authorityChecker
+	carrier             *remotelog.Carrier
+	diskless            *diskless.Service
+	replica             replicaSettings
+	proposals           proposalSender
+	claims              claimSender
+	logReports          logReporter
+	offlineReports      offlineReporter
+	disks               diskMonitor
+	fetchers            fetcherManager
+	corruption          corruptionChecker
+	moves               map[*Dir]*moveQueue
+	isrChecker, retrier worker.Worker
+	workers             []*worker.Worker
+	throttles           replicationThrottles
+	moveThrottle        throttle        // limits the copying between directories
+	ctx                 context.Context // cancelled by Close
+	cancel              context.CancelFunc
 
 	samplingFailures atomic.Uint64 // Summary.SamplingFailures
 	syncWait         syncWaitMeter
 
-	// applyMu serializes Apply and all other changes to the set of replicas. It is acquired before all other locks
-	// except fetchCycle.mu.
+	// applyMu serializes Apply and all other changes to the set of replicas. README.md has the order of the locks.
 	applyMu       sync.Mutex
-	closed        bool     // guarded by applyMu, as are the next seven fields
+	closed        bool     // guarded by applyMu, as are the next six fields
 	applied       bool     // the first Apply has finished
 	inherited     []string // inheritedSettings at the last Apply
 	retries       pendingRetries
@@ -137,14 +143,10 @@ type Manager struct {
 	preferredDirs map[futureReplica]*Dir             // directories that clients have chosen for future replicas
 	// shadows has the directories with a second log of a partition, which is not the replica: the unfinished copy of a
 	// move, or the old log after one.
-	shadows  map[kafkaproto.TopicPartition]*Dir
-	isrTimer env.Timer // nil without a quorum
+	shadows map[kafkaproto.TopicPartition]*Dir
 
 	referencing referencingTopics
-	returnHold  returnHold
-
-	backupInterval time.Duration              // 0 without backups
-	backupHold     atomic.Pointer[BackupHold] // nil between rounds
+	holds       cleanup.Node
 
 	// Produce and fetch requests read image and lookup without a lock. The other readers of topics hold mu or applyMu.
 	mu     sync.RWMutex // held, with applyMu, to change the next three fields; no callback runs under it
@@ -173,33 +175,51 @@ func NewManager(o Options) *Manager {
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
 	m.diverged = o.Diverged
-	m.returnHold.mayReturn = o.MayReturn
+	m.holds.Clock = o.Env.Clock
+	m.holds.MayReturn = o.MayReturn
 	if o.Config.Bool("backup.enable") {
-		m.backupInterval = o.Config.Duration("backup.interval.ms")
+		m.holds.BackupInterval = o.Config.Duration("backup.interval.ms")
 	}
 	m.carrier = o.Carrier
 	m.diskless = o.Diskless
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config, o.CPUBusy)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.proposals.m, m.fetchers.m, m.corruption.m, m.moves.m = m, m, m, m
-	m.claims.m = m
+	m.proposals.m, m.logReports.m, m.offlineReports.m, m.corruption.m, m.claims.m, m.fetchers.m = m, m, m, m, m, m
 	m.claims.note.open(m)
-	m.proposals.logs.m = m
-	m.proposals.offline.m = m
 	m.corruption.uncleanStart = o.Unproven
+	m.initWorker(&m.retrier, m.retry)
+	m.moves = make(map[*Dir]*moveQueue)
+	for _, d := range m.dirs {
+		q := &moveQueue{m: m}
+		m.moves[d] = q
+		m.initWorker(&q.worker, q.run)
+	}
+	if m.quorum != nil {
+		m.initWorker(&m.proposals.worker, m.proposals.run)
+		m.initWorker(&m.logReports.worker, m.logReports.run)
+		m.initWorker(&m.offlineReports.worker, m.offlineReports.run)
+		m.initWorker(&m.corruption.worker, m.corruption.run)
+		m.initWorker(&m.claims.sender, m.claims.sendRound)
+		m.initWorker(&m.claims.sweeper, m.claims.sweep)
+		m.initWorker(&m.claims.noter, m.claims.noteOverdue)
+		m.initWorker(&m.isrChecker, m.checkISRs)
+	}
 	m.setThrottles()
 	m.fetchers.resize()
 	m.authority = authorityChecker{m: m, suspended: o.LeaseSuspended, stopped: o.Stopped, quorumStopped: o.QuorumStopped, contactTimeout: contactTimeout(o.Config)}
 	if m.lease != nil {
-		m.authority.checkAfter(authorityCheckInterval)
+		m.initWorker(&m.authority.worker, m.authority.check)
+		m.authority.worker.WakeAfter(authorityCheckInterval)
 	}
-	m.proposals.disks.open(m, o.DiskBypass)
-	if m.quorum != nil {
-		m.applyMu.Lock()
-		m.scheduleISRCheck()
-		m.applyMu.Unlock()
-	}
+	m.disks.open(m, o.DiskBypass)
+	m.scheduleISRCheck()
 	return m
+}
+
+// initWorker prepares a worker for which Close waits.
+func (m *Manager) initWorker(w *worker.Worker, run func()) {
+	w.Init(m.ctx, m.env.Clock, run)
+	m.workers = append(m.workers, w)
 }
 
 // Partition returns this node's replica of a partition. It does not check whether this node is the leader, which the
@@ -269,24 +289,13 @@ func compareTopics(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:
 // nothing. The storage engines stay open.
 func (m *Manager) Close() {
 	m.cancel()
-	m.authority.close()
 	m.fetchers.close()
-	m.proposals.close()
-	m.claims.close()
-	m.corruption.close()
-	m.proposals.logs.close()
-	m.proposals.offline.close()
-	m.proposals.disks.close()
-	m.moves.close()
+	for _, w := range m.workers {
+		w.Close()
+	}
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	m.closed = true
-	if t := m.retries.timer; t != nil {
-		t.Stop()
-	}
-	if m.isrTimer != nil {
-		m.isrTimer.Stop()
-	}
 	for _, p := range m.Partitions() {
 		p.stopServing(errNotLeader, leaderHint{controller.NoLeader, p.snapshot(kafkaproto.NoLeaderEpoch).metadataLeader.epoch})
 	}

@@ -88,7 +88,7 @@ func (v *verifications) checkToken(m *Marker) error {
 // newToken returns a token that is not 0. It is a hash of the log's position, which differs between any two transactions of a
 // producer, because a marker lies between them. The topic ID tells a topic from an earlier one with the same name.
 //
-// It fails unless this replica leads, so that no token outlives rejectUnverified. v.mu is held.
+// It fails unless this replica leads, so that no token outlives rejectAll. v.mu is held.
 func (v *verifications) newToken() (uint64, error) {
 	epoch, err := v.p.Epoch()
 	if err != nil {

@@ -20,6 +20,9 @@ var ErrMirror = kafkaproto.ErrNotLeaderOrFollower.With("the topic is a mirror")
 // ErrMirrorExplained is the non-retriable form of ErrMirror, for a client whose retries could not succeed.
 var ErrMirrorExplained = kafkaproto.ErrPolicyViolation.With("the topic is a mirror and is read-only: write to the source, or see `streambus link --help`")
 
+// errLinkBack is retriable, so producers continue if the return is cancelled.
+var errLinkBack error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes because of streambus link back")
+
 // withOrigin returns the settings adjusted to the topic's origin, which records whether it is a mirror and when it was
 // promoted.
 func (t *topicSettings) withOrigin(o *controller.Origin) *topicSettings {
@@ -56,7 +59,7 @@ func (p *Partition) abortCopied(epoch, promotedAt kafkaproto.LeaderEpoch) {
 }
 
 func openTransactions(l *log.Log) (open []log.ProducerState) {
-	if _, some := l.FirstUnstable(); !some {
+	if _, _, some := l.FirstUnstable(); !some {
 		return nil
 	}
 	for _, producer := range l.Producers() {

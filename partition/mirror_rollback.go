@@ -50,7 +50,7 @@ func (m Mirror) Cut(to kafkaproto.Offset) error {
 	p.roleMu.RLock()
 	err = p.truncate(truncation)
 	p.roleMu.RUnlock()
-	p.compactable.Store(0)
+	p.Holds.RevokeGrant()
 	p.becomeLeader(decidedOf(part))
 	return err
 }

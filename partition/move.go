@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/internal/worker"
 )
 
 // move is the transfer of a replica to another log directory. The log is copied there, as by a follower, and the copy
@@ -26,66 +27,42 @@ type move struct {
 	truncateTo kafkaproto.Offset // the offset to which the log was truncated, until the copy has followed; else -1
 }
 
-// moveScheduler runs the moves. Each destination directory has one goroutine, which copies one log at a time.
-type moveScheduler struct {
-	m *Manager
+// moveQueue runs the moves to one directory, one log at a time.
+type moveQueue struct {
+	m      *Manager
+	worker worker.Worker
 
-	mu      sync.Mutex // acquired after all other locks
-	waiting map[*Dir][]*move
-	running map[*Dir]bool
-	closed  bool
-	wg      sync.WaitGroup
+	mu      sync.Mutex
+	waiting []*move
 }
 
-func (q *moveScheduler) add(v *move) {
+func (q *moveQueue) add(v *move) {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.closed {
-		return
-	}
-	if q.waiting == nil {
-		q.waiting, q.running = map[*Dir][]*move{}, map[*Dir]bool{}
-	}
-	q.waiting[v.to] = append(q.waiting[v.to], v)
-	if !q.running[v.to] {
-		q.running[v.to] = true
-		q.wg.Go(func() { q.run(v.to) })
-	}
+	q.waiting = append(q.waiting, v)
+	q.mu.Unlock()
+	q.worker.Wake()
 }
 
-// nextMove removes the next move to a directory from its queue. It returns nil if there is none, or after close.
-func (q *moveScheduler) nextMove(d *Dir) *move {
+func (q *moveQueue) run() {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	list := q.waiting[d]
-	if q.closed || len(list) == 0 {
-		q.running[d] = false
-		return nil
-	}
-	q.waiting[d] = list[1:]
-	return list[0]
-}
-
-func (q *moveScheduler) run(d *Dir) {
-	for v := q.nextMove(d); v != nil; v = q.nextMove(d) {
+	moves := q.waiting
+	q.waiting = nil
+	q.mu.Unlock()
+	for _, v := range moves {
+		if q.m.ctx.Err() != nil {
+			return
+		}
 		err := v.run()
-		if err == nil || v.ctx.Err() != nil || d.Failed() != nil || v.p.Dir().Failed() != nil {
+		if err == nil || v.ctx.Err() != nil || v.to.Failed() != nil || v.p.Dir().Failed() != nil {
 			continue
 		}
-		q.m.reportRetry("log_dir_move", err, append(v.p.logAttrs(), "dir", d.Path)...)
+		q.m.reportRetry("log_dir_move", err, append(v.p.logAttrs(), "dir", v.to.Path)...)
 		if errors.Is(err, log.ErrCorrupt) || errors.Is(err, kafkaproto.ErrCorruptMessage) {
 			q.m.corruption.add(v.p, v.log.Ends().Next)
 		}
 		env.Sleep(q.m.ctx, q.m.env.Clock, retryAfter)
 		q.add(v)
 	}
-}
-
-func (q *moveScheduler) close() {
-	q.mu.Lock()
-	q.closed = true
-	q.mu.Unlock()
-	q.wg.Wait()
 }
 
 // maxPreferred limits how many directory choices are remembered for replicas that do not exist yet.
@@ -223,7 +200,7 @@ func (m *Manager) resumeMove(p *Partition, to *Dir) error {
 	p.mu.Lock()
 	p.move = v
 	p.mu.Unlock()
-	m.moves.add(v)
+	m.moves[v.to].add(v)
 	return nil
 }
 

@@ -107,7 +107,7 @@ func (f *followerState) knownHighWatermark() kafkaproto.Offset {
 	if f.consumedAt == 0 {
 		return kafkaproto.AnyHighWatermark
 	}
-	waits := slices.ContainsFunc(f.p.waiters, func(w *Waiter) bool { return w.high })
+	waits := slices.ContainsFunc(f.p.waiters.all, func(w *Waiter) bool { return w.high })
 	if !waits && f.p.manager.elapsed()-f.consumedAt > consumerIdleTimeout {
 		f.consumedAt = 0
 		return kafkaproto.AnyHighWatermark

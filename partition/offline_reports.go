@@ -1,69 +1,44 @@
 package partition
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/worker"
 )
 
 // offlineReporter keeps the metadata's list of this broker's offline replicas equal to Manager.lostLogs, so that every broker can list
-// them in its Metadata responses. Manager.applyMu guards its fields.
+// them in its Metadata responses.
 type offlineReporter struct {
-	m       *Manager
-	running bool
-	again   bool // start was called during the current comparison
-	wg      sync.WaitGroup
+	m      *Manager
+	worker worker.Worker
 }
 
 // start requests a comparison after a change of the replicas or the metadata. Manager.applyMu is held.
 func (r *offlineReporter) start(image *controller.Image) {
-	m := r.m
-	if m.quorum == nil || m.ctx.Err() != nil || len(m.lostLogs) == 0 && !(controller.OfflineReplicas{Image: image}).Exist() {
-		return
+	if len(r.m.lostLogs) > 0 || (controller.OfflineReplicas{Image: image}).Exist() {
+		r.worker.Wake()
 	}
-	r.again = true
-	if !r.running {
-		r.running = true
-		r.wg.Go(r.run)
-	}
-}
-
-// close is called after Manager.ctx is cancelled.
-func (r *offlineReporter) close() {
-	r.m.applyMu.Lock()
-	r.again = false // the lock orders this after any start that has not seen the cancellation
-	r.m.applyMu.Unlock()
-	r.wg.Wait()
 }
 
 // run compares at most once per maxReportInterval, because a failed disk may have many replicas.
 func (r *offlineReporter) run() {
 	m := r.m
-	failed := false
-	for {
-		m.applyMu.Lock()
-		r.running = (r.again || failed) && m.ctx.Err() == nil
-		r.again = false
-		if !r.running {
-			m.applyMu.Unlock()
-			return
-		}
-		ids := slices.Collect(maps.Keys(m.lostLogs))
-		m.applyMu.Unlock()
-
-		err := r.report(ids)
-		failed = err != nil
-		if !errors.Is(err, kafkaproto.ErrUnsupportedVersion) { // expected until the controller is upgraded
-			m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
-		}
-		env.Sleep(m.ctx, m.env.Clock, maxReportInterval)
+	m.applyMu.Lock()
+	ids := slices.Collect(maps.Keys(m.lostLogs))
+	m.applyMu.Unlock()
+	err := r.report(ids)
+	if err != nil {
+		r.worker.Wake()
 	}
+	if !errors.Is(err, kafkaproto.ErrUnsupportedVersion) { // expected until the controller is upgraded
+		m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
+	}
+	env.Sleep(m.ctx, m.env.Clock, maxReportInterval)
 }
 
 func (r *offlineReporter) report(ids []kafkaproto.TopicPartition) error {
@@ -78,8 +53,6 @@ func (r *offlineReporter) report(ids []kafkaproto.TopicPartition) error {
 	if !(controller.OfflineReplicas{Image: image}).Outdated(report) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.replica.lag)
-	defer cancel()
-	_, err := m.quorum.Submit(ctx, report)
+	_, err := m.submit(report)
 	return err
 }

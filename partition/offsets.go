@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition/replication"
 )
 
@@ -66,6 +65,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		}
 		bound = min(bound, v.high)
 	}
+	search := timeSearch{p, v.high, v.caughtUp, deadline}
 	switch r.Timestamp {
 	case LatestTimestamp:
 		if r.Replica {
@@ -83,20 +83,20 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		return p.listTiered(r.Timestamp), nil
 	case MaxTimestamp:
 		if p.HasReferences() {
-			return p.findDisklessMax(v, bound, deadline)
+			return search.findDisklessMax(bound)
 		}
 		// As in Kafka, a read_committed consumer gets no result if the record with the largest timestamp is not stable
 		// yet.
 		at, ok, err := p.log().FindMaxTimestamp(v.high)
-		return p.searchResult(v, at, ok && at.Offset < bound, err)
+		return search.result(at, ok && at.Offset < bound, err)
 	default:
 		if r.Timestamp < 0 {
 			return noListResult, kafkaproto.ErrInvalidRequest.With("invalid timestamp %d", r.Timestamp)
 		}
 		if delay := p.topic.Load().delay; delay > 0 && !r.Replica && !r.Undelayed {
-			return p.findByDueTime(v, kafkaproto.Timestamp(r.Timestamp), delay, undelayedBound, deadline)
+			return search.findByDueTime(kafkaproto.Timestamp(r.Timestamp), delay, undelayedBound)
 		}
-		return p.findByTime(v, kafkaproto.Timestamp(r.Timestamp), bound, deadline)
+		return search.findByTime(kafkaproto.Timestamp(r.Timestamp), bound)
 	}
 }
 
@@ -108,46 +108,6 @@ func (r ListRequest) MayWaitForStore(p *Partition) bool {
 	}
 	ends := p.log().Ends()
 	return ends.Start < ends.Local || p.HasReferences()
-}
-
-// findByTime returns the first record below bound whose timestamp is at or after a time.
-func (p *Partition) findByTime(v snapshot, timestamp kafkaproto.Timestamp, bound kafkaproto.Offset, deadline time.Time) (ListResult, error) {
-	ends := p.log().Ends()
-	if ends.Start < ends.Local {
-		if at, ok, err := p.findTiered(timestamp, ends.Local, deadline); ok || err != nil {
-			return p.searchResult(v, at, ok && at.Offset < bound, err)
-		}
-	}
-	find := p.log().FindTimestamp
-	if p.HasReferences() {
-		find = func(at kafkaproto.Timestamp, bound kafkaproto.Offset) (log.TimestampOffset, bool, error) {
-			return p.findDiskless(at, bound, deadline)
-		}
-	}
-	at, ok, err := find(timestamp, bound)
-	if now := p.log().Ends(); now.Local != ends.Local && now.Start < now.Local { // records left the disk between the two searches
-		return p.findByTime(v, timestamp, bound, deadline)
-	}
-	return p.searchResult(v, at, ok, err)
-}
-
-// findByDueTime returns the first record that is due at or after a time, with its due time. v.high is the due offset.
-//
-// A consumer that seeks to a time expects the records that it could not have read before. A search by append time would skip those that
-// were waiting then. The search includes the records that are still waiting, because a Java consumer with auto.offset.reset=by_duration
-// retries until it gets an offset. The result never passes the due offset, so it skips none of them.
-func (p *Partition) findByDueTime(v snapshot, due kafkaproto.Timestamp, delay time.Duration, bound kafkaproto.Offset, deadline time.Time) (ListResult, error) {
-	millis := kafkaproto.Timestamp(delay.Milliseconds()) + 1 // as in dueCache.stopAt, so that a reported due time finds its record
-	found, err := p.findByTime(v, max(due-millis, 0), bound, deadline)
-	if err != nil || found.Offset < 0 {
-		return found, err
-	}
-	found.Timestamp = max(found.Timestamp+millis, due)
-	if found.Offset > v.high {
-		found.Offset = v.high
-		found.LeaderEpoch = p.epochAt(v.high)
-	}
-	return found, nil
 }
 
 // resultAt returns the result for an offset that was not looked up by time.
@@ -169,22 +129,6 @@ func (p *Partition) listTiered(timestamp int64) ListResult {
 		return p.resultAt(end - 1)
 	}
 	return p.resultAt(max(end, ends.Start))
-}
-
-// searchResult converts the outcome of a search by time. If nothing was found and this leader's high watermark has not
-// reached the start of its epoch, it returns OFFSET_NOT_AVAILABLE, because the record may be committed but above the
-// bound.
-func (p *Partition) searchResult(v snapshot, at log.TimestampOffset, ok bool, err error) (ListResult, error) {
-	switch {
-	case err != nil:
-		return noListResult, p.readError(err)
-	case ok:
-		return ListResult{Offset: at.Offset, Timestamp: at.Timestamp, LeaderEpoch: at.LeaderEpoch}, nil
-	case !v.caughtUp:
-		return noListResult, offsetNotAvailable
-	default:
-		return noListResult, nil
-	}
 }
 
 var offsetNotAvailable error = kafkaproto.ErrOffsetNotAvailable
@@ -237,7 +181,7 @@ func (p *Partition) endOfEpoch(requested kafkaproto.LeaderEpoch) replication.Epo
 // that offset. Followers advance theirs with their next fetch, so the deletion is final only when LowWatermark has
 // reached that offset. An offset below the log start offset changes nothing. The error is OFFSET_OUT_OF_RANGE above the
 // high watermark, and POLICY_VIOLATION for a mirror or a topic whose cleanup.policy is only compact. With backups, it
-// may block for some seconds (backup_hold.go).
+// may block for some seconds (internal/cleanup/backup.go).
 func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	return p.DeleteRequestedAt(upTo, p.manager.now())
 }
@@ -264,7 +208,7 @@ func (p *Partition) DeleteRequestedAt(upTo kafkaproto.Offset, requested time.Tim
 		return kafkaproto.NoOffset, kafkaproto.ErrOffsetOutOfRange.With("offset %d is beyond the high watermark %d", upTo, v.high)
 	}
 	if upTo > p.log().Ends().Start {
-		p.awaitBackup(requested)
+		p.Holds.AwaitBackup(p.manager.ctx, requested)
 	}
 	p.roleMu.RLock() // so that a move does not replace the log meanwhile
 	defer p.roleMu.RUnlock()

@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/internal/system/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/internal/validate"
 )
 
 const (
@@ -86,7 +87,7 @@ func (s *packingState) expansion(read *log.Read) int {
 // permitsPacking excludes a topic with retention.bytes, which counts stored bytes. Packed, it would keep records that its mirror, or
 // Apache Kafka after a rollback, deletes under the same limit.
 func (t *topicSettings) permitsPacking() bool {
-	return t.config.Packing && t.keepCodec && t.config.RetentionBytes < 0 && !t.log.Internal && !t.registryOwned
+	return t.config.Packing && t.batches.KeepsCodec() && t.config.RetentionBytes < 0 && !t.log.Internal && !t.registryOwned
 }
 
 func canPack(image *controller.Image) bool {
@@ -95,24 +96,24 @@ func canPack(image *controller.Image) bool {
 
 // pack returns the bytes to append in place of a producer's validated batches. If they are new, the append owns them, and has
 // released the request's.
-func (p *Partition) pack(pd *pendingAppend, data []byte) []byte {
+func (s *packingState) pack(pd *pendingAppend, data []byte) []byte {
 	b, rest, err := kafkaproto.NextBatch(data)
-	if err != nil || len(rest) > 0 || b.Codec() != kafkaproto.CodecNone || !p.packing.admits(len(b)) {
+	if err != nil || len(rest) > 0 || b.Codec() != kafkaproto.CodecNone || !s.admits(len(b)) {
 		return data
 	}
 	buf := bufferpool.Get(len(b) * 3 / 4)
 	var packed kafkaproto.Batch
-	if len(b) >= expensiveBytes {
+	if len(b) >= validate.ExpensiveBytes {
 		resources.Compute(len(b), func() { packed = kafkaproto.Pack(buf, b) })
 	} else {
 		packed = kafkaproto.Pack(buf, b)
 	}
 	if packed == nil {
 		bufferpool.Put(buf)
-		p.packing.skip.Store(packBackoff)
+		s.skip.Store(packBackoff)
 		return data
 	}
-	p.packing.noteSizes(len(packed), len(b))
+	s.noteSizes(len(packed), len(b))
 	pd.releaseRecords()
 	pd.records = packed
 	pd.savedBytes = len(b) - len(packed)
@@ -124,11 +125,11 @@ func (r *ReadRequest) maxUnpacked() int {
 	return min(r.MaxBytes, cmp.Or(r.MaxUnpackedBytes, r.MaxBytes))
 }
 
-func (p *Partition) setConsumerRead(r *ReadRequest, read *log.Read, res *ReadResult) {
+func (s *packingState) setConsumerRead(r *ReadRequest, read *log.Read, res *ReadResult) {
 	res.Read = read
 	res.from = r.Offset
-	res.packing = &p.packing
-	res.referencedBytes += min(p.packing.expansion(read), max(r.MaxBytes-read.Bytes, 0)) // a quota would never admit more
+	res.packing = s
+	res.referencedBytes += min(s.expansion(read), max(r.MaxBytes-read.Bytes, 0)) // a quota would never admit more
 }
 
 // NeedsUnpack reports whether a consumer's result may have packed batches. log.VerifyReads may make it true.

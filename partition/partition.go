@@ -9,13 +9,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore/diskless"
+	"github.com/streambus/streambus/partition/internal/ackclaim"
+	"github.com/streambus/streambus/partition/internal/cleanup"
 	"github.com/streambus/streambus/partition/replication"
 )
 
 // Partition is this node's replica of a partition. It is a leader (becomeLeader), a follower (becomeFollower), or
 // neither (stopServing).
 //
-// The locks are acquired in this order, and none is held while a caller's callback runs:
+// README.md has the order of all locks. These are acquired in this order, and none is held while a caller's callback runs:
 //
 //  1. verifications.mu makes the check of a transaction atomic with the append that relies on it.
 //  2. roleMu is like Kafka's leaderIsrUpdateLock. An append holds it for reading until the log has accepted the
@@ -33,18 +35,15 @@ type Partition struct {
 	// mayLackTombstones is set if the log may have lost markers or tombstones, and has not been in sync since
 	// (rollback.go).
 	mayLackTombstones atomic.Bool
-	unvalidated       atomic.Bool  // this leader epoch has sampled, mirrored or adopted batches; set under roleMu before they are appended
-	returned          atomic.Int64 // see ReleaseTombstones
-	compactable       atomic.Int64 // the offset below which a mirror may compact; see CompactionGrant
+	unvalidated       atomic.Bool // this leader epoch has sampled, mirrored or adopted batches; set under roleMu before they are appended
 
 	uploads         atomic.Int32 // appends that wait for a WAL object
 	references      diskless.ReferenceSearch
 	foundReferences atomic.Bool // the result of the last search for stray references
 	verifications   verifications
-	Work            WorkGate     // delays a planned change of the leader (handover_work.go)
-	Gate            DeliveryGate // withholds records from consumers until delivery.delay.ms has passed (delay.go)
-	Hold            TableHold    // keeps records until the Iceberg table has them (hold.go)
-	backup          backupState
+	Work            WorkGate      // delays a planned change of the leader (handover_work.go)
+	Gate            DeliveryGate  // withholds records from consumers until delivery.delay.ms has passed (delay.go)
+	Holds           cleanup.Holds // delay the removal of records
 	fetches         fetchPositions
 	packing         packingState
 
@@ -63,13 +62,12 @@ type Partition struct {
 	writtenEnd        kafkaproto.Offset // the log's written position, as last reported
 	logStart          kafkaproto.Offset // the log start offset, as last reported
 	acks              [2]ackQueue       // waiting appends: acks=1, acks=all
-	waiters           []*Waiter
-	replicaWaiters    int               // how many of the waiters are fetches of followers
+	waiters           waiterList
 	writeFailures     uint32            // counts the appends that the log accepted but could not write
 	appending         int32             // the producers' appends between admitLocked in appendToLog and endAppend
 	acknowledged      kafkaproto.Offset // no record from here on has been acknowledged with acks=1
 	replicatedAt      time.Duration     // the last such acknowledgement at which all earlier ones were committed
-	claim             claimState        // see ack_claims.go
+	claim             ackclaim.State    // see ack_claims.go
 	handover          *handoverState    // nil unless the leadership is being handed over
 	held              completionList    // see admission.go
 	flushing          *flushWaiter      // nil unless an append is traced; see AppendTimes
@@ -140,7 +138,9 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	}), true, ends.Written
 	p.unavailable = failed
 	p.metadataLeader, p.logStart = leaderHint{self, a.Epoch}, ends.Start
-	p.resumeNotedClaim()
+	if p.claim.Lead(a.Epoch) {
+		p.manager.claims.add(p)
+	}
 	n := p.collectNotifications(true, true)
 	p.mu.Unlock()
 	p.roleMu.Unlock()
@@ -181,7 +181,7 @@ func (p *Partition) highWatermark() kafkaproto.Offset {
 func (p *Partition) clearRole() *followerState {
 	p.lastHighWatermark = p.highWatermark()
 	p.Gate.reset()
-	p.endClaimEpoch()
+	p.claim.EndRole(p.claimView())
 	old := p.follower
 	p.leading, p.isrState, p.follower = false, nil, nil
 	return old
@@ -204,7 +204,7 @@ func (p *Partition) stepDown(reason error, leader leaderHint, f *followerState) 
 	p.roleMu.Unlock()
 	old.stop()
 	n.notify()
-	p.rejectUnverified(reason)
+	p.verifications.rejectAll(reason)
 	p.updateTiering(notHeld) // stops uploading
 }
 
@@ -258,10 +258,12 @@ func (p *Partition) onLogUpdate() {
 		} else {
 			p.leader.SetTime(p.manager.now)
 			highChanged = p.leader.ReportPositions(p.manager.nodeID, positions)
-			if logChanged {
-				p.noteWrite()
+			if s := p.isrState; s != nil {
+				if logChanged {
+					s.noteWrite()
+				}
+				s.maybeProposeProtectors()
 			}
-			p.maybeProposeProtectors()
 		}
 	}
 	startMoved := start > p.logStart
@@ -291,8 +293,8 @@ func (p *Partition) collectNotifications(highChanged, logChanged bool) notificat
 	n := notifications{p: p, highChanged: highChanged, high: p.highWatermark(), completed: p.takeCompleted()}
 	n.sync = p.unavailable == nil && p.leader.TakeSyncRequest()
 	logChanged = logChanged || n.sync // the followers must sync too
-	if highChanged || logChanged && p.replicaWaiters > 0 {
-		n.wake = p.disarmWaiters(highChanged, logChanged)
+	if highChanged || logChanged && p.waiters.replicas > 0 {
+		n.wake = p.waiters.disarm(highChanged, logChanged)
 	}
 	return n
 }

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/worker"
 	"github.com/streambus/streambus/partition/replication"
 )
 
@@ -19,19 +21,14 @@ const maxProposed = 2000
 const proposalBackoff = 50 * time.Millisecond
 
 // proposalSender sends ISR proposals to the controller, like Kafka's AlterPartitionManager. It batches many partitions
-// into one command, and has one command in flight at a time. Its goroutine runs only while there are proposals.
+// into one command.
 type proposalSender struct {
-	logs     logReporter // reports logs for leader elections
-	offline  offlineReporter
-	disks    diskMonitor // reports replicas on slow disks
 	m        *Manager
+	worker   worker.Worker
 	counters isrCounters
 
-	mu      sync.Mutex // acquired under Partition.mu; no other lock is acquired under it
+	mu      sync.Mutex
 	waiting []*Partition
-	running bool
-	closed  bool
-	wg      sync.WaitGroup
 }
 
 // partitionProposal is a partition with its proposal.
@@ -43,59 +40,44 @@ type partitionProposal struct {
 // add queues a partition whose proposal is to be sent.
 func (q *proposalSender) add(p *Partition) {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.closed {
-		return
-	}
 	q.waiting = append(q.waiting, p)
-	if !q.running {
-		q.running = true
-		q.wg.Go(q.run)
-	}
+	q.mu.Unlock()
+	q.worker.Wake()
 }
 
-// nextBatch removes up to maxProposed partitions from the queue. It returns nil, which ends the goroutine, if the queue
-// is empty or the Manager is closed. After Close, commands fail immediately, so continuing would requeue the proposals
-// forever.
+// nextBatch removes up to maxProposed partitions from the queue.
 func (q *proposalSender) nextBatch() []*Partition {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := min(len(q.waiting), maxProposed)
-	batch := q.waiting[:n:n]
-	if q.waiting = q.waiting[n:]; n == 0 || q.closed || q.m.ctx.Err() != nil {
-		q.waiting, q.running = nil, false
-		return nil
+	batch := q.waiting
+	q.waiting = nil
+	if len(batch) > maxProposed {
+		q.waiting = batch[maxProposed:]
+		q.worker.Wake()
 	}
-	return batch
+	return batch[:min(len(batch), maxProposed)]
 }
 
 func (q *proposalSender) run() {
-	for {
-		partitions := q.nextBatch()
-		if partitions == nil {
-			return
+	var rows []partitionProposal
+	taken := map[*Partition]bool{} // a partition is queued again if its leader epoch changes while it waits
+	for _, p := range q.nextBatch() {
+		if taken[p] {
+			continue
 		}
-		var rows []partitionProposal
-		taken := map[*Partition]bool{} // a partition is queued again if its leader epoch changes while it waits
-		for _, p := range partitions {
-			if taken[p] {
-				continue
-			}
-			taken[p] = true
-			if proposal, ok := p.takeProposal(); ok {
-				rows = append(rows, partitionProposal{p, proposal})
-			}
+		taken[p] = true
+		if proposal, ok := p.takeProposal(); ok {
+			rows = append(rows, partitionProposal{p, proposal})
 		}
-		if len(rows) > 0 && !q.send(rows) {
-			env.Sleep(q.m.ctx, q.m.env.Clock, proposalBackoff)
-		}
+	}
+	if len(rows) > 0 && !q.send(rows) {
+		env.Sleep(q.m.ctx, q.m.env.Clock, proposalBackoff)
 	}
 }
 
 // send sends one command and passes the results to the partitions. It reports whether all proposals were accepted.
 func (q *proposalSender) send(rows []partitionProposal) bool {
-	self, _ := q.m.broker(q.m.nodeID)
-	c := controller.AlterPartition{BrokerID: q.m.nodeID, BrokerEpoch: self.Epoch, Partitions: make([]controller.AlterPartitionRow, len(rows))}
+	c := controller.AlterPartition{BrokerID: q.m.nodeID, BrokerEpoch: q.m.brokerEpoch(), Partitions: make([]controller.AlterPartitionRow, len(rows))}
 	for i, r := range rows {
 		c.Partitions[i] = controller.AlterPartitionRow{ID: r.p.id, LeaderEpoch: r.LeaderEpoch, PartitionEpoch: r.PartitionEpoch, Protectors: r.Protectors}
 		for _, m := range r.ISR {
@@ -128,40 +110,34 @@ func (q *proposalSender) send(rows []partitionProposal) bool {
 	return accepted
 }
 
-func (q *proposalSender) close() {
-	q.mu.Lock()
-	q.closed = true
-	q.mu.Unlock()
-	q.wg.Wait()
+// brokerEpoch returns this node's broker epoch, or 0 if it is not registered.
+func (m *Manager) brokerEpoch() int64 {
+	if b, ok := m.image.Load().Broker(m.nodeID); ok {
+		return b.Epoch
+	}
+	return 0
 }
 
-// broker returns a broker's metadata, or false if there is no broker with that ID.
-func (m *Manager) broker(id int32) (controller.Broker, bool) {
-	if b, ok := m.image.Load().Broker(id); ok {
-		return *b, true
-	}
-	return controller.Broker{}, false
+// submit sends a command to the controller, and waits for the result for up to replica.lag.time.max.ms.
+func (m *Manager) submit(c controller.Command) (any, error) {
+	ctx, cancel := context.WithTimeout(m.ctx, m.replica.lag)
+	defer cancel()
+	return m.quorum.Submit(ctx, c)
 }
 
 // active reports whether a broker is neither fenced nor shutting down. With a stalled disk, a broker can be shutting down indefinitely.
-func (m *Manager) active(id int32) bool {
-	b, ok := m.broker(id)
-	return ok && b.Active()
+func (m *Manager) active(id int32) bool { return m.image.Load().Active(id) }
+
+// checkISRs checks the ISRs of all partitions every half of replica.lag.time.max.ms, like Kafka's isr-expiration task.
+func (m *Manager) checkISRs() {
+	now := m.runningTime()
+	for _, p := range m.Partitions() {
+		p.checkISR(now)
+	}
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
+	m.reportLostAgain()
+	m.scheduleISRCheck()
 }
 
-// scheduleISRCheck checks the ISRs of all partitions every half of replica.lag.time.max.ms, like Kafka's isr-expiration
-// task. applyMu is held.
-func (m *Manager) scheduleISRCheck() {
-	m.isrTimer = m.env.Clock.AfterFunc(max(m.replica.lag/2, time.Millisecond), func() {
-		now := m.runningTime()
-		for _, p := range m.Partitions() {
-			p.checkISR(now)
-		}
-		m.applyMu.Lock()
-		defer m.applyMu.Unlock()
-		if !m.closed {
-			m.reportLostAgain()
-			m.scheduleISRCheck()
-		}
-	})
-}
+func (m *Manager) scheduleISRCheck() { m.isrChecker.WakeAfter(max(m.replica.lag/2, time.Millisecond)) }

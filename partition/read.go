@@ -251,7 +251,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		res.Aborted = aborted
 	}
 	if res.Read = read; request.Consumer {
-		p.setConsumerRead(r, read, res)
+		p.packing.setConsumerRead(r, read, res)
 	}
 	res.More = read.Next < bound && !res.downloading
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -20,7 +19,6 @@ type pendingRetries struct {
 	delete     []kafkaproto.TopicPartition
 	clear      []kafkaproto.TopicPartition // logs that were moved, but could not be deleted in the old directory
 	quarantine []strayLog
-	timer      env.Timer // nil while no retry is scheduled
 }
 
 // openLater schedules another attempt to open a log. It is not for logs in a failed directory, which stays offline
@@ -31,13 +29,13 @@ func (m *Manager) openLater(id kafkaproto.TopicPartition, d *Dir) {
 		u.open = make(map[kafkaproto.TopicPartition]*Dir)
 	}
 	u.open[id] = d
-	u.schedule(m)
+	m.retrier.WakeAfter(retryAfter)
 }
 
 // deleteLater schedules another attempt to delete logs.
 func (m *Manager) deleteLater(ids []kafkaproto.TopicPartition) {
 	m.retries.delete = append(m.retries.delete, ids...)
-	m.retries.schedule(m)
+	m.retrier.WakeAfter(retryAfter)
 }
 
 // strayLog is a log in a directory where this node has no replica.
@@ -49,7 +47,7 @@ type strayLog struct {
 // quarantineLater schedules another attempt to quarantine a log.
 func (m *Manager) quarantineLater(stray strayLog) {
 	m.retries.quarantine = append(m.retries.quarantine, stray)
-	m.retries.schedule(m)
+	m.retrier.WakeAfter(retryAfter)
 }
 
 // clearLater schedules another attempt to delete the old log after a move. If the old directory has failed, the next
@@ -60,25 +58,16 @@ func (m *Manager) clearLater(id kafkaproto.TopicPartition, err error) {
 	}
 	if m.shadows[id].Failed() == nil {
 		m.retries.clear = append(m.retries.clear, id)
-		m.retries.schedule(m)
+		m.retrier.WakeAfter(retryAfter)
 	}
 }
 
-func (u *pendingRetries) schedule(m *Manager) {
-	if u.timer == nil {
-		u.timer = m.env.Clock.AfterFunc(retryAfter, m.retry)
-	}
-}
-
-// retry is the timer's callback. It retries all operations in m.retries.
+// retry retries all operations in m.retries.
 func (m *Manager) retry() {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	u := m.retries
 	m.retries = pendingRetries{open: u.open}
-	if m.closed {
-		return
-	}
 	s := newApplyStep(m, m.image.Load(), controller.Changes{})
 	for _, id := range slices.SortedFunc(maps.Keys(u.open), kafkaproto.TopicPartition.Compare) {
 		if t, ok := m.image.Load().TopicByID(id.Topic); ok {

@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Tombstones and transaction markers expire once all replicas have them (tombstones.go). A replica that is restored
+// Tombstones and transaction markers expire once all replicas have them (holds.go). A replica that is restored
 // from a disk snapshot has lost them again, and would keep deleted keys and open transactions forever. It cannot
 // distinguish a snapshot from a crash. So after either, it replicates from the start if its log is old enough to have
 // missed an expiry, and the leader has compacted the range that it fetches.

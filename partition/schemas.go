@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/validate"
 )
 
 var (
@@ -41,25 +42,25 @@ func (r RegistryAppend) AppendTo(p *Partition) (next kafkaproto.Offset, err erro
 	return done.Last + 1, err
 }
 
-// validateWithSchemas is validate with the topic's schema ID validation. An unknown ID may have just been registered on
+// validateAppend validates the batches of r, with their schema IDs if the topic requires it. An unknown ID may have just been registered on
 // another broker, so it waits once for the local registry to catch up. It waits on the caller's goroutine, which keeps
 // a connection's appends in order.
-func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
+func (t *topicSettings) validateAppend(p *Partition, r *AppendRequest, batches *validate.Request) ([]byte, error) {
 	if r.Reference {
 		return validateReference(r)
 	}
 	if t.sampled && r.Sampler != nil && r.Client && !t.log.Internal {
-		return t.validateSampled(p.manager, r, now)
+		return t.validateSampled(p.manager, batches, r.Sampler)
 	}
 	if !t.validation.Enabled() || !r.Client {
-		return t.validate(r, now)
+		return t.batches.Validate(batches)
 	}
 	if r.Schemas == nil {
 		return nil, errNoRegistry
 	}
 	inspector := r.Schemas.Inspector(t.name, t.validation)
-	r.inspector = inspector
-	if data, err := t.validate(r, now); !inspector.Missed() {
+	batches.Inspector = inspector
+	if data, err := t.batches.Validate(batches); !inspector.Missed() {
 		return data, err
 	}
 	if err := r.Schemas.CatchUp(); err != nil {
@@ -68,6 +69,6 @@ func (t *topicSettings) validateWithSchemas(p *Partition, r *AppendRequest, now 
 	if err := p.admit(r.write()); err != nil { // the lease or the ISR may have changed during the wait
 		return nil, err
 	}
-	r.inspector = r.Schemas.Inspector(t.name, t.validation)
-	return t.validate(r, now)
+	batches.Inspector = r.Schemas.Inspector(t.name, t.validation)
+	return t.batches.Validate(batches)
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition/internal/slowdisk"
+	"github.com/streambus/streambus/partition/internal/worker"
 )
 
 const (
@@ -53,22 +54,20 @@ type SlowDisk struct {
 	Replicas, InSync int
 }
 
-// diskMonitor watches the syncs of the node's directories. Its goroutine runs only while one of them is not in the
+// diskMonitor watches the syncs of the node's directories. Its worker runs only while one of them is not in the
 // state slowdisk.Calm, the node is isolated from the object store, an index is corrupt, or the metadata marks a replica of this broker as
 // slow.
 type diskMonitor struct {
 	m         *Manager
+	worker    worker.Worker
 	quorum    Quorum
 	threshold time.Duration // log.dir.slow.sync.ms; 0: no directory is watched
 	dirs      []*watchedDir
 
-	// mu guards the remaining fields and all watchedDirs. The engines' syncers acquire it, so no callback runs under
+	// mu guards corrupt and all watchedDirs. The engines' syncers acquire it, so no callback runs under
 	// it.
 	mu      sync.Mutex
-	running bool
-	again   bool   // start was called during the current check
 	corrupt []*Dir // with a corrupt index
-	wg      sync.WaitGroup
 }
 
 // watchedDir implements log.SyncObserver.
@@ -91,7 +90,7 @@ func (d *watchedDir) SyncEnded() {
 	d.monitor.mu.Lock()
 	defer d.monitor.mu.Unlock()
 	if d.meter.Ended(now); d.meter.State(now) != slowdisk.Calm {
-		d.monitor.start()
+		d.monitor.worker.Wake()
 	}
 }
 
@@ -107,7 +106,7 @@ func (d *watchedDir) probeIfIdle() {
 
 // SlowDisks returns the directories whose syncs are slow. It never waits for a disk.
 func (m *Manager) SlowDisks() (disks []SlowDisk) {
-	w := &m.proposals.disks
+	w := &m.disks
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, d := range w.dirs {
@@ -124,6 +123,7 @@ func (w *diskMonitor) open(m *Manager, bypass Quorum) {
 	if bypass != nil {
 		w.quorum = bypass
 	}
+	m.initWorker(&w.worker, w.run)
 	w.threshold = m.config.Duration("log.dir.slow.sync.ms")
 	for _, dir := range m.dirs {
 		if dir.Engine != nil && w.threshold > 0 && m.quorum != nil && m.peers != nil {
@@ -139,33 +139,12 @@ func (w *diskMonitor) open(m *Manager, bypass Quorum) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				w.corrupt = append(w.corrupt, dir)
-				w.start()
+				w.worker.Wake()
 			})
 		}
 	}
 	if m.diskless != nil && w.quorum != nil {
-		m.diskless.OnIsolated(func() {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.start()
-		})
-	}
-}
-
-// close is called after Manager.ctx is cancelled.
-func (w *diskMonitor) close() {
-	w.mu.Lock()
-	w.again = false // the lock orders this after any start that has not seen the cancellation
-	w.mu.Unlock()
-	w.wg.Wait()
-}
-
-// start requests a check, and starts the goroutine if necessary. w.mu is held.
-func (w *diskMonitor) start() {
-	w.again = true
-	if !w.running && w.m.ctx.Err() == nil {
-		w.running = true
-		w.wg.Go(w.run)
+		m.diskless.OnIsolated(w.worker.Wake)
 	}
 }
 
@@ -191,35 +170,24 @@ func (w *diskMonitor) metadataChanged(s *applyStep, c controller.Changes) {
 		}
 	}
 	if slow.Marked(w.m.nodeID) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.start()
+		w.worker.Wake()
 	}
 }
 
 func (w *diskMonitor) run() {
-	for w.m.ctx.Err() == nil {
-		w.mu.Lock()
-		w.again = false
-		w.mu.Unlock()
-
-		busy, urgent := w.check()
-
-		w.mu.Lock()
-		w.running = busy || w.again
-		running := w.running
-		w.mu.Unlock()
-		if !running {
-			return
-		}
-		interval := maxDiskInterval
-		if urgent && w.threshold > 0 {
-			interval = min(interval, w.threshold)
-		} else if w.threshold > 0 {
-			interval = min(interval, diskCheckPeriod*w.threshold)
-		}
-		env.Sleep(w.m.ctx, w.m.env.Clock, interval)
+	busy, urgent := w.check()
+	if busy {
+		w.worker.Wake()
+	} else if !w.worker.Woken() {
+		return
 	}
+	interval := maxDiskInterval
+	if urgent && w.threshold > 0 {
+		interval = min(interval, w.threshold)
+	} else if w.threshold > 0 {
+		interval = min(interval, diskCheckPeriod*w.threshold)
+	}
+	env.Sleep(w.m.ctx, w.m.env.Clock, interval)
 }
 
 // check updates the state of all directories, and reports the slow replicas to the controller. busy indicates that

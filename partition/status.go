@@ -5,6 +5,8 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/ackclaim"
+	"github.com/streambus/streambus/partition/internal/cleanup"
 )
 
 // Status is a snapshot of a partition, for metrics and admin requests.
@@ -75,10 +77,14 @@ func (m *Manager) newPartition(id kafkaproto.TopicPartition, at logLocation, t *
 		// Records that the log has lost below its checkpointed high watermark are in tiered storage, or were corrupt.
 		lastHighWatermark: min(at.log.HighWatermark(), ends.Written),
 		metadataLeader:    leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch},
-		writtenEnd:        ends.Written, claim: claimState{end: ends.Written, idleLimit: minClaimIdle, noted: m.claims.note.hadAtStart(id)},
+		writtenEnd:        ends.Written, claim: ackclaim.New(id, ends.Written, m.claims.note.hadAtStart(id)),
 	}
 	p.verifications.p = p
 	p.Gate.p, p.Work.p = p, p
+	p.Holds.Init(&m.holds, func() cleanup.Replica {
+		t := p.topic.Load()
+		return cleanup.Replica{Log: p.log(), Internal: t.log.Internal, Compact: t.log.Compact, Mirror: t.mirror}
+	})
 	p.mayLackTombstones.Store(m.corruption.uncleanStart && ends.Start < ends.Written)
 	p.location.Store(&at)
 	p.topic.Store(t)

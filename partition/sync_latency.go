@@ -24,7 +24,7 @@ type syncLatencies struct {
 // SyncLatency returns the encoded result of the private call with which other brokers compare their disks. It never waits for a disk. An
 // idle directory begins a sync, so that the next call finds a fresh measurement.
 func (m *Manager) SyncLatency() ([]byte, error) {
-	w := &m.proposals.disks
+	w := &m.disks
 	var result syncLatencies
 	for _, d := range w.dirs {
 		if d.dir.Failed() != nil {

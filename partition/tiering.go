@@ -3,7 +3,6 @@ package partition
 import (
 	"errors"
 	"sync/atomic"
-	"time"
 
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -213,7 +212,7 @@ func (p *Partition) readTiered(r *ReadRequest, bound kafkaproto.Offset, res *Rea
 		res.Postponed = true
 	default:
 		res.Aborted = aborted
-		p.setConsumerRead(r, read, res)
+		p.packing.setConsumerRead(r, read, res)
 		res.Postponed = read.Bytes == 0
 		if location != nil && !read.MayBePacked { // a gateway would not unpack them
 			res.referTo(*location)
@@ -235,21 +234,6 @@ func (r *ReadRequest) download() remotelog.Download {
 }
 
 var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")
-
-// findTiered searches tiered storage for a record by time. It waits for the object store.
-func (p *Partition) findTiered(at kafkaproto.Timestamp, below kafkaproto.Offset, deadline time.Time) (log.TimestampOffset, bool, error) {
-	t := p.tiering.Load()
-	if t == nil {
-		return log.TimestampOffset{}, false, errNoStore
-	}
-	ctx, cancel := p.manager.storeContext(deadline)
-	defer cancel()
-	found, ok, err := t.lead.FindTime(ctx, at, below)
-	if ctx.Err() != nil && err != nil {
-		err = kafkaproto.ErrRequestTimedOut.With("%w", err)
-	}
-	return found, ok, err
-}
 
 // tieredEnd returns the offset after the last record in tiered storage, or -1 if there is none.
 func tieredEnd(l *log.Log) kafkaproto.Offset {
@@ -288,4 +272,13 @@ func (f *followerState) writeTieredEnd() {
 			return
 		}
 	}
+}
+
+// HeldFrom implements remotelog.HeldSource.
+func (t *tiering) HeldFrom() (from kafkaproto.Offset, maxBytes int64) {
+	topic := t.p.topic.Load()
+	if !topic.iceberg {
+		return 0, 0
+	}
+	return t.p.Holds.Table.FirstHeld(t.Log()), topic.log.HoldBytes
 }

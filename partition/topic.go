@@ -9,28 +9,28 @@ import (
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition/internal/validate"
 	"github.com/streambus/streambus/partition/replication"
 )
 
 // topicSettings holds the name and the settings that the partitions of a topic share, in the forms that other packages
 // need. It is immutable: a change of the topic's configs replaces it.
 type topicSettings struct {
-	name      string
-	config    config.TopicConfig
-	rules     replication.Rules
-	log       log.LogConfig
-	codec     kafkaproto.Codec // the compression of stored batches
-	keepCodec bool             // keep the producer's compression instead (compression.type=producer)
+	name    string
+	config  config.TopicConfig
+	rules   replication.Rules
+	log     log.LogConfig
+	batches validate.Rules
 
-	packs         bool // see packing.go
-	logAppendTime bool // message.timestamp.type
-	sampled       bool // message.validation; see validate_sample.go
-	adaptive      bool // the flush policy; see adaptive.go
-	writesBlocked bool // during a rollback to Apache Kafka; see errImportRollback
-	goingBack     bool // see errLinkBack
+	packs         bool  // see packing.go
+	logAppendTime bool  // message.timestamp.type
+	sampled       bool  // message.validation; see validate_sample.go
+	adaptive      bool  // the flush policy; see adaptive.go
+	writesBlocked bool  // during a rollback to Apache Kafka; see errImportRollback
+	onlyMarkers   error // the reason for rejecting all other writes, or nil
 
 	delay    time.Duration // delivery.delay.ms; see delay.go
-	iceberg  bool          // the topic has a table; see hold.go
+	iceberg  bool          // the topic has a table; see holds.go
 	diskless bool          // see diskless_append.go
 	// disklessUntil is controller.Image.DisklessDisabledIn. The log may have references if that or diskless is set: see log.References.
 	disklessUntil uint32
@@ -73,12 +73,7 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	t.log.FlushInterval = interval
 	t.adaptive = policy == adaptivePolicy
 	t.rules = replication.Rules{Durable: durable(t.log.Policy), MinInSync: c.MinInSyncReplicas}
-	if c.CompressionType == "uncompressed" {
-		t.codec = kafkaproto.CodecNone
-	} else {
-		codec, ok := kafkaproto.ParseCodec(c.CompressionType)
-		t.codec, t.keepCodec = codec, !ok // compression.type=producer is not a codec
-	}
+	t.batches = validate.NewRules(&c, t.logAppendTime)
 	return t, err
 }
 

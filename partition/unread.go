@@ -45,7 +45,7 @@ func (p *Partition) DescribeUnread(high kafkaproto.Offset, offsets []kafkaproto.
 func (p *Partition) bounds(high kafkaproto.Offset) UnreadBounds {
 	b := UnreadBounds{Start: p.log().Ends().Start, Stable: p.lastStable(high), Producer: -1}
 	if b.Stable < high {
-		b.Producer = p.log().FirstUnstableProducer()
+		_, b.Producer, _ = p.log().FirstUnstable()
 	}
 	topic := p.topic.Load()
 	c := &topic.config

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/validate"
 )
 
 func TestRecordWithinMaxMessageBytesIsRecompressed(t *testing.T) {
@@ -18,7 +19,7 @@ func TestRecordWithinMaxMessageBytesIsRecompressed(t *testing.T) {
 	n := startNode(t, "always")
 	for limit, want := range map[string]error{"17000000": kafkaproto.ErrInvalidRecord, "18000000": nil} {
 		topic := n.one("t"+limit, "max.message.bytes", limit, "compression.type", "zstd").topic.Load()
-		if _, err := topic.validate(&AppendRequest{Records: b, Client: true, Version: 13}, 0); !errors.Is(err, want) {
+		if _, err := topic.batches.Validate(&validate.Request{Records: b, Client: true, Version: 13}); !errors.Is(err, want) {
 			t.Errorf("max.message.bytes=%s: %v, want %v", limit, err, want)
 		}
 	}

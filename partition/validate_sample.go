@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/validate"
 )
 
 const (
@@ -42,10 +43,9 @@ func (s *Sampler) notePassed(random env.Rand) {
 	}
 }
 
-// validateSampled is validate for a client's append to a topic with sampled validation.
-func (t *topicSettings) validateSampled(m *Manager, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
-	b, skippable := t.skippable(r, now)
-	s := r.Sampler
+// validateSampled validates a client's append to a topic with sampled validation.
+func (t *topicSettings) validateSampled(m *Manager, r *validate.Request, s *Sampler) ([]byte, error) {
+	b, skippable := t.batches.Skippable(r)
 	if skippable && s.skip > 0 && !s.failed && !t.samplingSuspended(m) && b.CheckCRC() == nil {
 		s.skip--
 		return b, nil
@@ -54,7 +54,7 @@ func (t *topicSettings) validateSampled(m *Manager, r *AppendRequest, now kafkap
 	if skippable {
 		sent = b.CRC()
 	}
-	data, err := t.validate(r, now)
+	data, err := t.batches.Validate(r)
 	switch {
 	case errors.Is(err, kafkaproto.ErrMessageTooLarge), errors.Is(err, kafkaproto.ErrRecordListTooLarge): // producers split and retry
 	case err != nil:
@@ -74,15 +74,6 @@ func (t *topicSettings) samplingSuspended(m *Manager) bool {
 }
 
 var errBatchCorrected = errors.New("the broker had to correct the offsets or the max timestamp of a batch")
-
-// skippable returns the request's batch, and whether its header allows storing it without a look at its records.
-func (t *topicSettings) skippable(r *AppendRequest, now kafkaproto.Timestamp) (kafkaproto.Batch, bool) {
-	b, err := kafkaproto.SingleBatch(r.Records)
-	if err != nil || r.Version < produceOneBatch || b.Codec() == kafkaproto.CodecNone || !t.keepCodec && b.Codec() != t.codec {
-		return nil, false
-	}
-	return b, len(b) <= t.segmentBytes() && b.HasPlausibleHeader(t.validateOptions(r, now))
-}
 
 // NoteShareFetch suspends the topic's sampled validation for fullValidationPeriod. A share group rejects a malformed batch,
 // and its producer would not learn of that.

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/validate"
 )
 
 const sampledByDefault = "log.message.validation=sampled"
@@ -42,12 +43,12 @@ func TestSampledValidationChecksTheFirstBatchesAndASample(t *testing.T) {
 	var s Sampler
 	for i := range probationBatches + 3*(gap+1) {
 		probe := s
-		_, err := settings.named("probe").validateSampled(m, &AppendRequest{Records: bad, Client: true, Version: 13, Sampler: &probe}, testTime)
+		_, err := settings.named("probe").validateSampled(m, &validate.Request{Records: bad, Client: true, Version: 13, Now: testTime}, &probe)
 		if want := i < probationBatches || (i-probationBatches)%(gap+1) == gap; (err != nil) != want {
 			t.Errorf("as batch %d, garbage gives %v", i, err)
 		}
 		for _, records := range [][]byte{good, batch("uncompressed batches do not count")} {
-			_, err = settings.validateSampled(m, &AppendRequest{Records: records, Client: true, Version: 13, Sampler: &s}, testTime)
+			_, err = settings.validateSampled(m, &validate.Request{Records: records, Client: true, Version: 13, Now: testTime}, &s)
 			n.must(err)
 		}
 	}
@@ -82,8 +83,8 @@ func TestFailureEndsSamplingForTheConnectionAndTheTopic(t *testing.T) {
 			}
 			later := &Manager{env: env.Env{Clock: env.NewFakeClock(n.manager.now().Add(fullValidationPeriod)), Rand: n.manager.env.Rand}}
 			skips := func(s *Sampler) bool {
-				r := &AppendRequest{Records: garbage(), Client: true, Version: 13, Sampler: s}
-				_, err := n.partition(topic, 0).topic.Load().validateSampled(later, r, testTime)
+				r := &validate.Request{Records: garbage(), Client: true, Version: 13, Now: testTime}
+				_, err := n.partition(topic, 0).topic.Load().validateSampled(later, r, s)
 				return err == nil
 			}
 			c.sampler.skip = 10

@@ -53,9 +53,9 @@ func (w *Waiter) Fire() {
 // there may be no later change.
 func (p *Partition) Wait(w *Waiter) {
 	p.mu.Lock()
-	p.waiters = append(p.waiters, w)
+	p.waiters.all = append(p.waiters.all, w)
 	if w.replica {
-		p.replicaWaiters++
+		p.waiters.replicas++
 	}
 	unavailable := p.unavailable != nil
 	p.mu.Unlock()
@@ -68,31 +68,37 @@ func (p *Partition) Wait(w *Waiter) {
 func (p *Partition) Unwait(w *Waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := slices.Index(p.waiters, w); i >= 0 {
-		p.removeWaiter(i)
+	if i := slices.Index(p.waiters.all, w); i >= 0 {
+		p.waiters.remove(i)
 	}
 }
 
-// removeWaiter removes the waiter at index i by swapping in the last one. p.mu is held.
-func (p *Partition) removeWaiter(i int) {
-	if p.waiters[i].replica {
-		p.replicaWaiters--
+// waiterList holds the waiters of a partition. Partition.mu guards it.
+type waiterList struct {
+	all      []*Waiter
+	replicas int // how many of them are fetches of followers
+}
+
+// remove removes the waiter at index i by swapping in the last one.
+func (l *waiterList) remove(i int) {
+	if l.all[i].replica {
+		l.replicas--
 	}
-	last := len(p.waiters) - 1
-	p.waiters[i], p.waiters[last] = p.waiters[last], nil
-	p.waiters = p.waiters[:last]
+	last := len(l.all) - 1
+	l.all[i], l.all[last] = l.all[last], nil
+	l.all = l.all[:last]
 	if last == 0 {
-		p.waiters = nil // an idle partition keeps no memory
+		l.all = nil // an idle partition keeps no memory
 	}
 }
 
-// disarmWaiters returns the armed waiters of consumers, of followers or of both, and disarms them. The caller fires them. p.mu is held.
-func (p *Partition) disarmWaiters(consumers, replicas bool) (wake []*Waiter) {
-	for i := 0; i < len(p.waiters); i++ {
-		w := p.waiters[i]
+// disarm returns the armed waiters of consumers, of followers or of both, and disarms them. The caller fires them.
+func (l *waiterList) disarm(consumers, replicas bool) (wake []*Waiter) {
+	for i := 0; i < len(l.all); i++ {
+		w := l.all[i]
 		if (w.replica && replicas || w.high && consumers) && w.disarmed.CompareAndSwap(false, true) {
 			if wake = append(wake, w); w.oneTime {
-				p.removeWaiter(i)
+				l.remove(i)
 				i--
 			}
 		}

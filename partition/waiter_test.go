@@ -37,7 +37,7 @@ func TestWaiterFiresOnceUntilArmed(t *testing.T) {
 		n.send(p, -1, batch("a")).waitOK()
 		n.send(q, -1, batch("a")).waitOK()
 		p.onLogUpdate()
-		if len(fired) != 0 || p.waiters != nil {
+		if len(fired) != 0 || p.waiters.all != nil {
 			t.Fatal("fired after Unwait")
 		}
 	})
@@ -163,7 +163,7 @@ func TestAReplicasWaiterFiresForBytesAndTheStartAndNotForTheHighWatermark(t *tes
 		p.stopServing(errNotLeader, leaderHint{2, 1})
 		<-fired
 		p.Unwait(w)
-		if p.replicaWaiters != 0 || p.waiters != nil {
+		if p.waiters.replicas != 0 || p.waiters.all != nil {
 			t.Fatal("still waiting")
 		}
 	})

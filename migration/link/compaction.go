@@ -72,7 +72,7 @@ func (s *source) pendingGrants(t *controller.Topic) (grants []partition.Compacti
 		if err != nil {
 			continue // no local replica
 		}
-		if g, ok := p.PendingCompaction(); ok {
+		if g, ok := p.Holds.PendingCompaction(); ok {
 			grants = append(grants, g)
 		}
 	}

@@ -86,7 +86,7 @@ func (r *round) addAll(all []led) error {
 				return fmt.Errorf("%s-%d: %w", l.p.TopicName(), l.p.ID().Partition, err)
 			}
 			if pos := r.positions[l.p.ID()]; !r.refreshes(l.p.ID(), pos) {
-				r.hold.Release(l.p, pos.next)
+				r.hold.Release(&l.p.Holds, pos.next)
 			}
 			return nil
 		}
@@ -155,7 +155,7 @@ func (r *round) add(l *led) error {
 // lostRecords reports whether a copy that began with the log start offset start lacks records that the round's restore point needs. Those that
 // retention has removed do not count: a restored cluster would delete them at once.
 func (r *round) lostRecords(l *led, start kafkaproto.Offset) bool {
-	compacted, deleted := r.hold.Overridden(l.p)
+	compacted, deleted := r.hold.Overridden(&l.p.Holds)
 	return compacted || (deleted && l.Start != start)
 }
 
@@ -208,7 +208,7 @@ func (r *round) refresh(all []led) error {
 				}
 				r.positions[id] = pos
 			}
-			r.hold.Release(all[i].p, pos.next)
+			r.hold.Release(&all[i].p.Holds, pos.next)
 		}
 	}
 	return nil

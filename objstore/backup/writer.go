@@ -183,11 +183,11 @@ type led struct {
 }
 
 // ledLogs returns the logs that this node leads, and releases the others.
-func ledLogs(hold *partition.BackupHold) (all []led) {
-	for _, p := range hold.Partitions() {
+func ledLogs(hold *partition.BackupHold, partitions []*partition.Partition) (all []led) {
+	for _, p := range partitions {
 		s, err := p.Span()
 		if err != nil {
-			hold.Release(p, 0)
+			hold.Release(&p.Holds, 0)
 			continue
 		}
 		all = append(all, led{p: p, Span: s})
@@ -206,9 +206,10 @@ func (w *Writer) round(ctx context.Context, due time.Time) error {
 	var all []led
 	var hold *partition.BackupHold
 	if w.o.Partitions != nil {
-		hold = w.o.Partitions.HoldForBackup(due, w.behindSince.Add(health.MaxBackupDelay))
+		var partitions []*partition.Partition
+		hold, partitions = w.o.Partitions.HoldForBackup(due, w.behindSince.Add(health.MaxBackupDelay))
 		defer hold.End()
-		all = ledLogs(hold)
+		all = ledLogs(hold, partitions)
 	}
 	w.root = timeline.Root(image.ClusterID(), image.Timeline().ID)
 	if err := w.checkLast(ctx); err != nil {

@@ -68,7 +68,7 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 	}
 	c.End = latest.Offset
 	if !c.Position.started() {
-		c.Position.seek(min(p.Hold.Begin(start.Offset), start.Offset), start.LeaderEpoch)
+		c.Position.seek(min(p.Holds.Table.Begin(start.Offset), start.Offset), start.LeaderEpoch)
 		if from := min(c.tableStart, ends.Written); from > start.Offset {
 			c.Position.seek(from, p.EpochBelow(from))
 		} else if from > 0 {

@@ -73,9 +73,9 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 		switch p, err := s.partition(t, from.Partition); {
 		case err != nil:
 		case !from.Position.started():
-			p.Hold.Unset()
+			p.Holds.Table.Unset()
 		default:
-			p.Hold.Set(from.Position.Offset, from.Position.epoch())
+			p.Holds.Table.Set(from.Position.Offset, from.Position.epoch())
 		}
 	}
 	if err := t.config.Mode.Check(s.o.Config); err != nil || work.Layout == nil {

@@ -166,29 +166,37 @@ func TestComponentsTakeOnlyTheirOwnLocks(t *testing.T) {
 	})
 }
 
-func TestEngineREADMEOrdersEveryLock(t *testing.T) {
-	readme, err := os.ReadFile(filepath.Join(root(t), "log", "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(readme), "\n## Locks\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, s := range sources(t) {
-		if s.test || !within(s.pkg, "log") {
-			continue
-		}
-		for _, name := range declaredLocks(s) {
-			if !strings.Contains(section, "`"+name+"`") {
-				t.Errorf("%s: log/README.md does not have %s in its order of locks", s.path, name)
+func TestREADMEsOrderEveryLock(t *testing.T) {
+	for _, pkg := range []string{"log", "partition"} {
+		section := readmeSection(t, pkg, "Locks")
+		for _, s := range sources(t) {
+			if s.test || !within(s.pkg, pkg) || s.pkg == "partition/interbroker" { // a client with no access to replicas
+				continue
+			}
+			for _, name := range declaredLocks(s) {
+				if !strings.Contains(section, "`"+name+"`") {
+					t.Errorf("%s: %s/README.md does not have %s in its order of locks", s.path, pkg, name)
+				}
 			}
 		}
 	}
 }
 
-// declaredLocks returns the mutexes in the structs of a file. Those outside package log have the name of their package in front.
+func readmeSection(t *testing.T, pkg, heading string) string {
+	t.Helper()
+	readme, err := os.ReadFile(filepath.Join(root(t), pkg, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(readme), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	return section
+}
+
+// declaredLocks returns the mutexes in the structs of a file. Those in a subpackage have the name of their package in front.
 func declaredLocks(s source) (names []string) {
 	prefix := ""
-	if s.pkg != "log" {
+	if strings.Contains(s.pkg, "/") {
 		prefix = path.Base(s.pkg) + "."
 	}
 	ast.Inspect(s.file, func(n ast.Node) bool {

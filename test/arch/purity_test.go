@@ -10,7 +10,7 @@ import (
 
 // pure packages decide and never act, and so do the packages in their folders: what they are told is all they know. That is
 // what lets a text script test a whole rebalance and a seed repeat a whole cluster.
-var pure = []string{"partition/replication", "groups", "coordinator/shares", "coordinator/txns", "controller", "controller/balance", "security", "objstore/tier", "migration/kafkaimport", "internal/machine", "controller/lease", "internal/health/diagnosis", "internal/concurrency/backoff", "internal/concurrency/ratelimit", "internal/health", "broker/internal/standby", "broker/internal/connlimit", "node/internal/replicacheck/compare", "partition/internal/slowdisk"}
+var pure = []string{"partition/replication", "groups", "coordinator/shares", "coordinator/txns", "controller", "controller/balance", "security", "objstore/tier", "migration/kafkaimport", "internal/machine", "controller/lease", "internal/health/diagnosis", "internal/concurrency/backoff", "internal/concurrency/ratelimit", "internal/health", "broker/internal/standby", "broker/internal/connlimit", "node/internal/replicacheck/compare", "partition/internal/slowdisk", "partition/internal/ackclaim"}
 
 // pureLogParts are the pure packages of the storage engine. They may import each other, but neither the engine nor its other parts.
 var pureLogParts = []string{

@@ -47,7 +47,7 @@ func (c *Copier) releaseTombstones(ctx context.Context) error {
 			switch {
 			case err != nil: // no local replica
 			case target.State == Unknown:
-				p.ReleaseTombstones(kafkaproto.Offset(plan.Boundary(t.ID, int32(part.ID)).First()))
+				p.Holds.ReleaseTombstones(kafkaproto.Offset(plan.Boundary(t.ID, int32(part.ID)).First()))
 			default:
 				replicas = append(replicas, p)
 				keys = append(keys, MarkKey(target.Producer, target.There, int32(part.ID)))
@@ -63,7 +63,7 @@ func (c *Copier) releaseTombstones(ctx context.Context) error {
 		if marks[i] != nil {
 			copied = marks[i].ForTopic(p.ID().Topic).Next
 		}
-		p.ReleaseTombstones(kafkaproto.Offset(copied))
+		p.Holds.ReleaseTombstones(kafkaproto.Offset(copied))
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
-package partition
+package cleanup
 
 import (
-	"math"
 	"sync/atomic"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -43,9 +42,9 @@ func (h *TableHold) Begin(logStart kafkaproto.Offset) kafkaproto.Offset {
 	return logStart
 }
 
-// firstHeld returns the first offset that a log must retain. After a truncation, that may be below the offset of Set:
+// FirstHeld returns the first offset that a log must retain. After a truncation, that may be below the offset of Set:
 // the table also lacks the records that follow the end of its last epoch in this log.
-func (h *TableHold) firstHeld(l *log.Log) kafkaproto.Offset {
+func (h *TableHold) FirstHeld(l *log.Log) kafkaproto.Offset {
 	held := h.from.Load()
 	if held == nil {
 		return h.Begin(l.Ends().Start)
@@ -54,41 +53,4 @@ func (h *TableHold) firstHeld(l *log.Log) kafkaproto.Offset {
 		return min(held.offset, end)
 	}
 	return held.offset
-}
-
-// holdCleanup makes a topic's retention wait for its Iceberg table, or else for the backup (backup_hold.go).
-func (m *Manager) holdCleanup(t *topicSettings) {
-	table := t.iceberg && !t.log.Tiered // local retention loses no record
-	if table || m.backupInterval > 0 {
-		t.log.Hold = cleanupHold{m, table}
-	}
-	if m.backupInterval > 0 && !t.iceberg {
-		t.log.HoldBytes = math.MaxInt64 // the backup's hold is limited by time
-	}
-}
-
-// cleanupHold implements log.CleanupHold.
-type cleanupHold struct {
-	m     *Manager
-	table bool
-}
-
-func (h cleanupHold) HeldFrom(id kafkaproto.TopicPartition) kafkaproto.Offset {
-	p, err := h.m.Partition(id)
-	if err != nil {
-		return 0
-	}
-	if h.table { // with a lower offset, the log could exceed HoldBytes, and lose the table's hold
-		return p.Hold.firstHeld(p.log())
-	}
-	return p.backupRetentionLimit()
-}
-
-// HeldFrom implements remotelog.HeldSource.
-func (t *tiering) HeldFrom() (from kafkaproto.Offset, maxBytes int64) {
-	topic := t.p.topic.Load()
-	if !topic.iceberg {
-		return 0, 0
-	}
-	return t.p.Hold.firstHeld(t.Log()), topic.log.HoldBytes
 }

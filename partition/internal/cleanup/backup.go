@@ -1,4 +1,4 @@
-package partition
+package cleanup
 
 // A restore point needs records that cleanup would remove before the backup has read them.
 //
@@ -15,8 +15,7 @@ package partition
 // All waits are limited. If compaction or a deletion has not waited, the round learns of it, and does not count as a restore point.
 
 import (
-	"math"
-	"slices"
+	"context"
 	"sync"
 	"time"
 
@@ -25,24 +24,22 @@ import (
 )
 
 const (
-	// maxClockSkew is how much backups allow the clocks of two nodes to differ.
-	maxClockSkew = time.Second
+	// MaxClockSkew is how much backups allow the clocks of two nodes to differ.
+	MaxClockSkew = time.Second
 	// deletionLead is the age from which a restore keeps a committed transaction, whichever node's clock has dated it.
-	deletionLead = 2 * maxClockSkew
+	deletionLead = 2 * MaxClockSkew
 	// compactionLag is the age from which a restore needs no decision of a transaction, with a margin.
-	compactionLag = 4 * maxClockSkew
+	compactionLag = 4 * MaxClockSkew
 	// roundStartTime is how long after it is due a round certainly has its hold.
 	roundStartTime = 500 * time.Millisecond
 	// maxDeletionWait is how long after a round was due DeleteRecords waits for it. Clients time out after 15 to 60 seconds.
 	maxDeletionWait = 10 * time.Second
-
-	notHeldForBackup kafkaproto.Offset = math.MaxInt64
 )
 
 // BackupHold keeps compaction, retention and DeleteRecords from removing what one round of a backup needs. It holds every log of the
 // node until Release or End.
 type BackupHold struct {
-	m       *Manager
+	node    *Node
 	due     time.Time
 	expires time.Time
 	ended   chan struct{}
@@ -68,50 +65,41 @@ type stableOffset struct {
 	at     time.Time
 }
 
-// HoldForBackup begins the hold of a round that is due. Nothing waits for it after the time expires. The caller must call End.
-func (m *Manager) HoldForBackup(due, expires time.Time) *BackupHold {
-	h := &BackupHold{m: m, due: due, expires: expires, ended: make(chan struct{})}
-	m.backupHold.Store(h)
-	return h
+// HoldForBackup begins the hold of a round that is due.
+func (n *Node) HoldForBackup(due, expires time.Time) *BackupHold {
+	round := &BackupHold{node: n, due: due, expires: expires, ended: make(chan struct{})}
+	n.backup.Store(round)
+	return round
 }
 
 // Effective reports whether the hold prevents anything, which needs backup.enable.
-func (h *BackupHold) Effective() bool { return h.m.backupInterval > 0 }
+func (round *BackupHold) Effective() bool { return round.node.BackupInterval > 0 }
 
-// Partitions returns the node's partitions, beginning with those for which the hold costs most.
-func (h *BackupHold) Partitions() []*Partition {
-	var byUrgency [4][]*Partition
-	for _, p := range h.m.Partitions() {
-		urgency := p.backupUrgency()
-		byUrgency[urgency] = append(byUrgency[urgency], p)
-	}
-	return slices.Concat(byUrgency[:]...)
-}
-
-func (p *Partition) backupUrgency() int {
-	p.backup.mu.Lock()
-	defer p.backup.mu.Unlock()
-	switch t := p.topic.Load(); {
-	case t.log.Internal:
+// BackupOrder ranks the replica from 0 to 3 by what a round's hold costs it. A round reads the lowest first.
+func (h *Holds) BackupOrder() int {
+	h.backup.mu.Lock()
+	defer h.backup.mu.Unlock()
+	switch r := h.replica(); {
+	case r.Internal:
 		return 0
-	case p.backup.deletes:
+	case h.backup.deletes:
 		return 1
-	case t.log.Compact:
+	case r.Compact:
 		return 2
 	}
 	return 3
 }
 
 // Overridden reports whether compaction may have removed records that the round needs, and whether a deletion has stopped waiting for it.
-func (h *BackupHold) Overridden(p *Partition) (compacted, deleted bool) {
-	b := &p.backup
+func (round *BackupHold) Overridden(h *Holds) (compacted, deleted bool) {
+	b := &h.backup
 	b.mu.Lock()
-	compacted = b.compactedDespite == h
-	deleted = b.deletedDespite == h
+	compacted = b.compactedDespite == round
+	deleted = b.deletedDespite == round
 	safe := b.safeBelow
 	b.mu.Unlock()
 	if compacted {
-		l := p.log()
+		l := h.replica().Log
 		end, err := l.CleanedEnd(safe, l.Ends().Written)
 		compacted = err != nil || end > safe
 	}
@@ -119,11 +107,11 @@ func (h *BackupHold) Overridden(p *Partition) (compacted, deleted bool) {
 }
 
 // Release ends the hold of a log. read is the offset up to which the backup has it, or 0 if the round does not know.
-func (h *BackupHold) Release(p *Partition, read kafkaproto.Offset) {
-	b := &p.backup
+func (round *BackupHold) Release(h *Holds, read kafkaproto.Offset) {
+	b := &h.backup
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.released = h
+	b.released = round
 	b.read = read
 	if b.waiting != nil {
 		close(b.waiting)
@@ -132,40 +120,40 @@ func (h *BackupHold) Release(p *Partition, read kafkaproto.Offset) {
 }
 
 // End releases all logs.
-func (h *BackupHold) End() {
-	h.m.backupHold.CompareAndSwap(h, nil)
-	close(h.ended)
+func (round *BackupHold) End() {
+	round.node.backup.CompareAndSwap(round, nil)
+	close(round.ended)
 }
 
-// unreleasedHold returns the hold of a round that has yet to read the log, or nil. It may have expired. p.backup.mu is held.
-func (p *Partition) unreleasedHold() *BackupHold {
-	h := p.manager.backupHold.Load()
-	if h == p.backup.released {
+// unreleasedHold returns the hold of a round that has yet to read the log, or nil. It may have expired. h.backup.mu is held.
+func (h *Holds) unreleasedHold() *BackupHold {
+	round := h.node.backup.Load()
+	if round == h.backup.released {
 		return nil
 	}
-	return h
+	return round
 }
 
 // backupCompactionLimit returns the first offset that compaction must not read because of the backup.
-func (p *Partition) backupCompactionLimit() kafkaproto.Offset {
-	if p.manager.backupInterval == 0 {
-		return notHeldForBackup
+func (h *Holds) backupCompactionLimit() kafkaproto.Offset {
+	if h.node.BackupInterval == 0 {
+		return noLimit
 	}
-	l := p.log()
+	l := h.replica().Log
 	stable := l.LastStable(l.HighWatermark())
-	now := p.manager.now()
-	b := &p.backup
+	now := h.node.Clock.Now()
+	b := &h.backup
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now.Sub(b.pending.at) < compactionLag {
 		return b.settled.offset
 	}
-	h := p.unreleasedHold()
-	if h != nil && h.due.Sub(b.pending.at) < compactionLag && b.compactedDespite != h {
-		if now.Before(h.expires) {
+	round := h.unreleasedHold()
+	if round != nil && round.due.Sub(b.pending.at) < compactionLag && b.compactedDespite != round {
+		if now.Before(round.expires) {
 			return b.settled.offset
 		}
-		b.compactedDespite = h
+		b.compactedDespite = round
 		b.safeBelow = b.settled.offset
 	}
 	b.settled = b.pending
@@ -173,33 +161,33 @@ func (p *Partition) backupCompactionLimit() kafkaproto.Offset {
 	return b.settled.offset
 }
 
-// backupRetentionLimit returns the first offset that retention must keep because of the backup.
-func (p *Partition) backupRetentionLimit() kafkaproto.Offset {
-	p.backup.mu.Lock()
-	defer p.backup.mu.Unlock()
-	h := p.unreleasedHold()
-	if h == nil || !p.manager.now().Before(h.expires) {
-		return notHeldForBackup
+// BackupRetentionLimit returns the first offset that retention must keep because of the backup.
+func (h *Holds) BackupRetentionLimit() kafkaproto.Offset {
+	h.backup.mu.Lock()
+	defer h.backup.mu.Unlock()
+	round := h.unreleasedHold()
+	if round == nil || !h.node.Clock.Now().Before(round.expires) {
+		return noLimit
 	}
-	return p.backup.read
+	return h.backup.read
 }
 
-// awaitBackup delays a deletion until no restore point can have it without the writes that preceded its request.
-func (p *Partition) awaitBackup(requested time.Time) {
-	m := p.manager
-	if m.backupInterval == 0 {
+// AwaitBackup delays a deletion until no restore point can have it without the writes that preceded its request.
+func (h *Holds) AwaitBackup(ctx context.Context, requested time.Time) {
+	n := h.node
+	if n.BackupInterval == 0 {
 		return
 	}
-	due := requested.Add(deletionLead).Truncate(m.backupInterval)
+	due := requested.Add(deletionLead).Truncate(n.BackupInterval)
 	holding := requested.Add(due.Sub(requested.Round(0)) + roundStartTime) // with a monotonic reading
-	if wait := holding.Sub(m.now()); wait > 0 {
-		env.Sleep(m.ctx, m.env.Clock, wait)
+	if wait := holding.Sub(n.Clock.Now()); wait > 0 {
+		env.Sleep(ctx, n.Clock, wait)
 	}
-	b := &p.backup
+	b := &h.backup
 	b.mu.Lock()
 	b.deletes = true
-	h := p.unreleasedHold()
-	if h == nil || h.due.Sub(requested) > deletionLead {
+	round := h.unreleasedHold()
+	if round == nil || round.due.Sub(requested) > deletionLead {
 		b.mu.Unlock()
 		return
 	}
@@ -209,18 +197,18 @@ func (p *Partition) awaitBackup(requested time.Time) {
 	released := b.waiting
 	b.mu.Unlock()
 
-	now := m.now()
-	timer := m.env.Clock.NewTimer(max(min(h.due.Add(maxDeletionWait).Sub(now), h.expires.Sub(now)), 0))
+	now := n.Clock.Now()
+	timer := n.Clock.NewTimer(max(min(round.due.Add(maxDeletionWait).Sub(now), round.expires.Sub(now)), 0))
 	defer timer.Stop()
 	select {
 	case <-released:
 		return
-	case <-h.ended:
+	case <-round.ended:
 		return
 	case <-timer.C():
-	case <-m.ctx.Done():
+	case <-ctx.Done():
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.deletedDespite = h
+	b.deletedDespite = round
 }
