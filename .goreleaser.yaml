@@ -32,7 +32,7 @@ builds:
 
 archives:
   - formats: [tar.gz]
-    files: [LICENSE, README.md, CHANGELOG.md, docs/*.md, docs/*.svg, test/bench/results.md, admin/api/streambus/v1/*.proto, deploy/helm/streambus/values.yaml, deploy/helm/streambus/files/crds/*.yaml]
+    files: [LICENSE, README.md, CHANGELOG.md, docs/*.md, docs/*.svg, docs/*.png, test/bench/results.md, admin/api/streambus/v1/*.proto, deploy/helm/streambus/values.yaml, deploy/helm/streambus/files/crds/*.yaml]
 
 checksum:
   name_template: checksums.txt

@@ -27,18 +27,14 @@ const (
 
 // readmeRows include those that StreamBus loses.
 var readmeRows = []struct{ title, load, figure string }{
-	{"Sustained records/s", "sustained", recordsSec},
+	{"Failover after `kill -9`, s", "failover", failoverSeconds},
+	{"Memory per node, MB", "sustained", residentMB},
 	{"CPU per record, µs", "sustained", cpuRecord},
-	{"Disk writes per byte", "sustained", diskWritten},
 	{"Disk space per byte", "sustained", diskHeld},
-	{"Replication traffic per byte", "sustained", replicated},
-	{"Cold replay, records/s", "replay", recordsSec},
+	{"Sustained records/s", "sustained", recordsSec},
 	{"Incompressible values, records/s", "random", recordsSec},
-	{"Compressing producer, writes per byte", "lz4", diskWritten},
 	{"One record at a time, records/s", "wait", recordsSec},
 	{"p99 at 10,000 records/s, ms", "latency", p99},
-	{"Memory per node, MB", "sustained", residentMB},
-	{"Failover after `kill -9`, s", "failover", failoverSeconds},
 }
 
 // figureTitles are for the figures that are shared with other benchmarks. The others are named by their titles.

@@ -70,7 +70,7 @@ func TestRatiosAreTakenWithinSteadyPairs(t *testing.T) {
 	}
 	for _, want := range [][2]string{
 		{readmePath, "| Sustained records/s | **30** | 30 | 2.0 |\n"},
-		{readmePath, "| Failover after `kill -9`, s | 30 | **30** | 2.0 |\n" + headlineEnd + "after\n"},
+		{readmePath, "| p99 at 10,000 records/s, ms | 30 | **30** | 2.0 |\n" + headlineEnd + "after\n"},
 		{manualPath, "### Random values\n| 3 pairs, and 1 discarded | `always` | Kafka | `always` / Kafka |\n"},
 		{manualPath, "| Records/s | 30 (20 to 80) | 30 (10 to 40) | 2.0 (1.0 to 2.0) |\n"},
 	} {
