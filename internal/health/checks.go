@@ -135,7 +135,7 @@ var (
 	linkGoingBack = &Check{"link_going_back", Warning, "The cluster rejects writes because it is returning, or has returned, to the source of its link",
 		"Once `streambus link back` has succeeded, move the clients and stop this cluster. Until then, repeat the command. To accept writes here again, run it with `--cancel`", "LinkBehind"}
 	restorePointLate = &Check{"restore_point_late", Warning, "The backup gets no new restore points",
-		"Set `backup.enable` on every node, with the same store, interval and key. A full copy delays restore points until it ends", "BackupLate"}
+		"Set `backup.enable` on every node, with the same store, interval and key. A backup that starts over has no restore points until it has copied the untiered records", "BackupLate"}
 	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}
 
 	icebergCommitFailing = &Check{"iceberg_commit_failing", Warning, "Commits to Iceberg tables, or their maintenance, are failing",
