@@ -195,6 +195,12 @@ func (c condition) compare(v any) bool {
 	if text == "NaN" && c.op != "=" && c.op != ":" {
 		return false
 	}
+	if c.mistakesNumber(v, text) {
+		if *c.warning == "" {
+			*c.warning = fmt.Sprintf("%.60q is not a number, so it matches no record in which %.60q is one: write a number as in 1000 or 0.5", c.to, c.of)
+		}
+		return false
+	}
 	order := compareText(text, c.to)
 	switch c.op {
 	case "=":
@@ -209,6 +215,20 @@ func (c condition) compare(v any) bool {
 		return order >= 0
 	}
 	return strings.Contains(text, c.to)
+}
+
+// mistakesNumber reports whether the condition would compare a number as text, by which 2 is greater than 1,000. A string of digits may be an
+// ID, so it counts as a number only against digits with commas.
+func (c condition) mistakesNumber(field any, text string) bool {
+	isNumber := func(s string) bool {
+		_, err := strconv.ParseFloat(s, 64)
+		return err == nil
+	}
+	if c.op == ":" || !isNumber(text) || isNumber(c.to) {
+		return false
+	}
+	_, typed := field.(json.Number)
+	return (typed && c.op != "=") || isNumber(strings.ReplaceAll(c.to, ",", ""))
 }
 
 // minEpochMillis tells epoch milliseconds from the prefix of a date, such as 2026.

@@ -49,6 +49,18 @@ func TestFilters(t *testing.T) {
 	}
 }
 
+func TestNumbersAreNotComparedAsText(t *testing.T) {
+	value := []byte(`{"total":20,"decimal":"20.5","id":"1234"}`)
+	for text, warns := range map[string]bool{
+		"value.total>1,000": true, "value.total>1k": true, "value.total=1,000": true, "value.decimal>1,000": true, "value.id>00ab": false, "value.total>3": false,
+	} {
+		f, _ := Parse(text)
+		if got, err := Match(f, nil, value, []header(nil), nil); err != nil || got == warns || (f.Warning() != "") != warns {
+			t.Errorf("%s: matched %v, %v, with the warning %q", text, got, err, f.Warning())
+		}
+	}
+}
+
 func TestDecodedAndUndecodableRecords(t *testing.T) {
 	r := &record{Key: []byte("k1"), Value: []byte("\x00Q blob")}
 	value := func(err error, texts ...[]byte) Decoder {
