@@ -238,7 +238,7 @@ func TestConsoleSearchWithoutMatches(t *testing.T) {
 	}
 	search := func() {
 		began := time.Now()
-		resp, err := http.Get(fmt.Sprintf("http://%s/topics/orders/stream?filter=absent&back=true&at=0:0-%d,1:0-%d,2:0-%d", b.admin, records, records, records))
+		resp, err := http.Get(fmt.Sprintf("http://%s/topics/orders/stream?filter=absent", b.admin))
 		if err != nil {
 			t.Error(err)
 			return
@@ -246,7 +246,7 @@ func TestConsoleSearchWithoutMatches(t *testing.T) {
 		defer resp.Body.Close()
 		events, err := io.ReadAll(resp.Body)
 		took := time.Since(began)
-		if err != nil || !strings.Contains(string(events), `"found":0`) || !strings.Contains(string(events), `"state":"done"`) {
+		if err != nil || !strings.Contains(string(events), `matched 0"`) || !strings.Contains(string(events), `"runs":false`) {
 			t.Errorf("%v: %s", err, events)
 		}
 		reportLatency(t, fmt.Sprintf("search of %d records", records), took, 10*time.Second)

@@ -294,7 +294,7 @@ func (p delayedPositions) httpReset(to string) int64 {
 }
 
 func (p delayedPositions) consoleRead(from string) int64 {
-	return p.offsetIn(p.body(http.Get("http://"+p.b.admin+"/topics/jobs?from="+from)), `(?s)^.*?/topics/jobs/records/0/(\d+)`)
+	return p.offsetIn(p.body(http.Get("http://"+p.b.admin+"/topics/jobs?order=oldest&from="+from)), `(?s)^.*?/topics/jobs/records/0/(\d+)`)
 }
 
 func (p delayedPositions) consoleReset(to string) int64 {

@@ -2,9 +2,9 @@
 // local time, chart tooltips, keyboard shortcuts and copying. Record contents arrive as HTML that the server has escaped.
 "use strict";
 
-const maxRows = 500;
+const maxRows = 500; // of a live tail
 const maxRowsInFlood = 100; // while rows come all the time: each picture costs the browser by the length of the list
-const maxCursorLength = 6000; // of a live tail; nginx rejects a URL above 8 KiB
+const maxSelectedInURL = 200; // nginx rejects a URL above 8 KiB
 const maxReconnects = 15; // without progress, after which the user decides
 const reconnectDelay = 2000;
 
@@ -25,44 +25,67 @@ async function pageAt(address, signal) {
   return new DOMParser().parseFromString(await answer.text(), "text/html");
 }
 
-// Search: one button stops and resumes the search of the page, another one follows what is written from then on. Both go on exactly where the
-// page or the last event has ended, so nothing is skipped and nothing comes twice.
+// A search lists the records up to the end offsets at which it began, and its live tail those after them. Load more extends the list
+// downwards and the tail upwards, each from the cursor of its last update, so nothing is skipped and nothing comes twice.
 function search(box) {
-  const [progress, status] = [box.querySelector("progress"), box.querySelector("[role=status]")];
+  const [progress, status, caution] = ["progress", "[role=status]", ".caution"].map((selector) => box.querySelector(selector));
   const [going, following] = [box.querySelector("[data-search]"), box.querySelector("[data-follow]")];
-  const body = box.parentElement.querySelector("tbody");
-  let cursor = box.dataset.cursor;
-  let at = box.dataset.at;
+  const section = box.parentElement;
+  const body = section.querySelector("tbody");
+  const followed = make("tbody", "");
+  const hasCursor = (query) => new URLSearchParams(query).has("cursor");
+  let { next, tail } = box.dataset;
   let source = null; // closed, but still set, while it waits to reconnect
   let follows = false;
   let failures = 0;
   let reconnect = 0;
-  const countsOf = ({ looked, found, undecoded }) => ({ looked, found, undecoded });
-  let sums = countsOf(box.dataset);
-  let followed = { looked: 0, found: 0 };
+  let appended = null;
 
-  const take = (update) => {
-    box.parentElement.querySelector("p.empty")?.remove();
-    const rows = document.createElement("template");
-    rows.innerHTML = update.rows;
-    if (update.below) {
-      body.append(rows.content);
-      return;
+  const rowsOf = (update) => Object.assign(document.createElement("template"), { innerHTML: update.rows }).content.children;
+  // append replaces the provisional rows, and keeps their ticks.
+  const append = (update) => {
+    ({ next, tail = tail } = update);
+    box.toggleAttribute("data-runs", update.runs);
+    const link = section.querySelector("[rel=next]");
+    Object.assign(link ?? {}, { href: box.dataset.path + next, hidden: !hasCursor(next) });
+    if (update.rows !== appended) {
+      const ticked = new Set(all("[name=record]:checked", body).map((input) => input.value));
+      all("tr:has(> .provisional), tr:has(> .provisional) ~ tr", body).forEach((row) => row.remove());
+      body.append(...rowsOf(update));
+      all("[name=record]", body).forEach((input) => { input.checked = ticked.has(input.value); });
     }
-    body.prepend(...rows.content.children); // without the line ends between them, which would stay when their rows go
-    while (body.rows.length > (update.flood ? maxRowsInFlood : maxRows)) {
-      body.deleteRow(-1);
+    appended = update.rows;
+  };
+  const gap = (count) => {
+    const row = make("tr", "");
+    row.dataset.omitted = count;
+    row.append(make("td", `${count.toLocaleString("en")} not shown. Reload to list them.`, { className: "mark", colSpan: section.querySelector("tr").cells.length }));
+    return count > 0 ? [row] : [];
+  };
+  // prepend drops only rows of the tail, and leaves their number in their place.
+  const prepend = (update) => {
+    followed.prepend(...rowsOf(update), ...gap(update.omitted));
+    const dropped = Array.from(followed.rows).slice(update.flood ? maxRowsInFlood : maxRows);
+    dropped.forEach((row) => row.remove());
+    followed.append(...gap(dropped.reduce((sum, row) => sum + Number(row.dataset.omitted ?? !row.matches(".opened")), 0)));
+    if (!followed.isConnected) {
+      body.before(followed);
     }
+  };
+  const show = (update) => {
+    status.textContent = update.text;
+    progress.value = update.share;
+    if (section.querySelector("tbody tr")) {
+      section.querySelector("p.empty")?.remove();
+    }
+    showSelection(body.parentElement);
   };
   // What comes while the browser is busy is drawn at once with the next picture. Rows that would leave the list at once are not drawn at all.
   const waiting = [];
   const draw = () => {
     const updates = waiting.splice(0);
-    updates.filter((update) => update.rows).forEach(take);
-    if (updates.length > 0) {
-      status.textContent = updates.at(-1).text;
-      progress.value = updates.at(-1).share;
-    }
+    updates.filter((update) => update.count + update.omitted > 0).forEach(prepend);
+    updates.slice(-1).forEach(show);
   };
   const drawSoon = (update) => {
     if (waiting.push(update) === 1) {
@@ -70,7 +93,9 @@ function search(box) {
     }
     let rows = waiting.reduce((sum, one) => sum + one.count, 0);
     while (rows - waiting[0].count >= maxRows) {
-      rows -= waiting.shift().count;
+      const { count, omitted } = waiting.shift();
+      rows -= count;
+      waiting[0].omitted += count + omitted;
     }
   };
   const stop = () => {
@@ -78,31 +103,21 @@ function search(box) {
     source?.close();
     source = null;
     draw();
-    going.hidden = at === "";
+    going.hidden = next === "";
     going.textContent = "Load more";
-    following.textContent = followed.found > 0 ? "Resume live tail" : "Live tail";
+    following.hidden = tail === "";
+    following.textContent = followed.isConnected ? "Resume live tail" : "Live tail";
   };
   const start = (follow) => {
     stop();
     follows = follow;
-    const query = new URLSearchParams(follow ? followed : sums);
-    if (follow) {
-      query.set("follow", "true");
-      if (cursor.length <= maxCursorLength) {
-        query.set("cursor", cursor);
-      } else {
-        box.querySelector(".caution").textContent = "With this many partitions, the live tail skips records that arrive while it is not connected. Select a partition to avoid that.";
-      }
-    } else if (at !== "") {
-      query.set("at", at);
-    } else { // the position is not known yet, or too long for a URL, so the page's search begins again
-      const form = new URLSearchParams(location.search);
-      ["from", "to", "at"].forEach((name) => query.set(name, form.get(name) ?? ""));
-      Object.keys(sums).forEach((name) => query.delete(name));
-      body.replaceChildren();
+    if (follow && !hasCursor(tail)) {
+      caution.textContent = "With this many partitions, the live tail skips records that arrive while it is not connected. Select a partition to avoid that.";
+    } else if (!follow && !hasCursor(next)) { // it was too long for a URL, so the search begins again
+      [body, followed].forEach((rows) => rows.replaceChildren());
+      appended = null;
     }
-    const [path, given] = box.dataset.stream.split("?");
-    source = new EventSource(path + "?" + query + (given ? "&" + given : ""));
+    source = new EventSource(box.dataset.path + "/stream" + (follow ? tail : next));
     (follow ? following : going).textContent = "Stop";
     going.hidden = follow;
     if (follow && failures === 0) {
@@ -110,34 +125,26 @@ function search(box) {
     }
     source.addEventListener("message", (event) => {
       const update = JSON.parse(event.data);
-      cursor = update.cursor ?? cursor;
-      failures = 0;
+      failures = follow || update.next !== next ? 0 : failures;
       if (update.warning) {
-        box.querySelector(".caution").textContent = update.warning;
+        caution.textContent = update.warning;
       }
       if (follow) {
+        tail = update.next;
         drawSoon(update);
-        followed = countsOf(update);
       } else {
-        waiting.push(update);
-        draw();
-        sums = countsOf(update);
-        at = update.at;
+        append(update);
+        show(update);
       }
-      if (update.state !== "runs") {
+      if (!update.runs) {
         stop();
       }
     });
-    source.addEventListener("problem", (event) => {
-      stop();
-      status.textContent = JSON.parse(event.data);
-    });
-    source.addEventListener("error", (event) => {
+    const failed = (event) => {
       const reason = event.data ? JSON.parse(event.data) : "Connection lost";
       source.close(); // it would reconnect at its first position
       draw();
-      failures++;
-      if (failures > maxReconnects || (!follow && at === "")) {
+      if (event.type === "problem" || ++failures > maxReconnects) {
         failures = 0;
         stop();
         status.textContent = reason + " · stopped before the end";
@@ -146,12 +153,14 @@ function search(box) {
         reconnect = setTimeout(start, reconnectDelay, follow);
       }
       pageAt("/").catch(() => null); // leads to the login if the session has ended
-    });
+    };
+    source.addEventListener("problem", failed);
+    source.addEventListener("error", failed);
   };
   // With HTTP/1, all tabs share six connections, so a hidden tab gives up that of its live tail. It catches up when it is shown.
   const sharesConnections = !/^h[23]/.test(performance.getEntriesByType("navigation")[0]?.nextHopProtocol);
   document.addEventListener("visibilitychange", () => {
-    if (source && follows && sharesConnections && cursor.length <= maxCursorLength) {
+    if (source && follows && sharesConnections && hasCursor(tail)) {
       clearTimeout(reconnect);
       source.close();
       if (!document.hidden) {
@@ -162,13 +171,28 @@ function search(box) {
   exporter(box);
   going.addEventListener("click", () => (source ? stop() : start(false)));
   following.addEventListener("click", () => (source && follows ? stop() : start(true)));
-  box.querySelector("a:not([download])")?.remove();
-  following.hidden = false;
+  body.closest("form")?.addEventListener("submit", ({ currentTarget: form }) => {
+    form.method = all("[name=record]:checked", form).length > maxSelectedInURL ? "post" : "get";
+  });
   stop();
   if (box.dataset.runs !== undefined) {
     start(false);
   }
 }
+
+// showSelection gives a table with checkboxes its Select all, which is ticked only while all rows are.
+function showSelection(table) {
+  const boxes = () => all(":scope > tbody > tr > td > input[type=checkbox]", table);
+  const corner = table.querySelector("thead tr > td:first-child");
+  const ticked = boxes().map((box) => box.checked);
+  if (corner && ticked.length > 0) {
+    const onchange = ({ target }) => boxes().forEach((box) => { box.checked = target.checked; });
+    const every = corner.firstElementChild ?? corner.appendChild(make("input", "", { type: "checkbox", ariaLabel: "Select all", onchange }));
+    every.checked = !ticked.includes(false);
+    every.indeterminate = !every.checked && ticked.includes(true);
+  }
+}
+document.addEventListener("change", ({ target }) => target.closest("table") && showSelection(target.closest("table")));
 
 // readExport continues an export from its cursor. It keeps lines only once a progress line has followed them, so none is kept twice.
 async function readExport(job, signal, report) {
@@ -335,17 +359,23 @@ async function live(input) {
   }
 }
 
-// replaceSection keeps the expanded details and the scroll position. It leaves a section alone while the user is working in it.
+// replaceSection keeps the expanded details, the scroll position and the focus. While the user types, selects text or reads a chart in a
+// section, only a new status in its banner replaces it.
 function replaceSection(old, fresh) {
   const selection = getSelection();
-  if (old.querySelector(":focus-visible, .cursor") || (!selection.isCollapsed && selection.containsNode(old, true))) {
+  const inUse = old.querySelector(":is(input, select, textarea):focus, .cursor") || (!selection.isCollapsed && selection.containsNode(old, true));
+  if (inUse && old.querySelector(".banner b")?.textContent === fresh.querySelector(".banner b")?.textContent) {
     return;
   }
+  const focused = old.contains(document.activeElement) ? document.activeElement : null;
+  const alike = (section) => all(focused.localName, section).filter((other) => other.href === focused.href);
+  const successor = focused && (alike(fresh)[alike(old).indexOf(focused)] ?? Object.assign(fresh, { tabIndex: -1 }));
   const key = (details) => details.dataset.key ?? details.firstElementChild.textContent;
   const expanded = new Set(all("details[open]", old).map(key));
   const scrolled = old.querySelector(".scroll")?.scrollLeft;
   all("details", fresh).forEach((details) => { details.open = expanded.has(key(details)); });
   old.replaceWith(fresh);
+  successor?.focus({ preventScroll: true });
   fresh.querySelector(".scroll")?.scrollTo(scrolled, 0);
 }
 
@@ -544,14 +574,7 @@ function enhance(root) {
     box.dataset.on = "";
     search(box);
   });
-  all("thead tr > td:first-child:empty", root).forEach((cell) => {
-    const boxes = () => all("tbody td > input[type=checkbox]", cell.closest("table"));
-    if (boxes().length > 0) {
-      const every = make("input", "", { type: "checkbox", ariaLabel: "Select all" });
-      every.addEventListener("change", () => boxes().forEach((box) => { box.checked = every.checked; }));
-      cell.append(every);
-    }
-  });
+  all("table", root).forEach(showSelection);
 }
 
 // jump asks for the name of a topic, group or node, and goes there.

@@ -151,16 +151,13 @@ func namedForm(path, name, button string, fields ...field) *form {
 }
 
 type table struct {
-	Class  string
-	Head   []cell
-	Rows   [][]cell
-	Empty  string // shown if there are no rows
-	Keep   bool   // show the headings even without rows
-	Next   string // the next page
-	First  string // the first page, if this is another one
-	Newest string // the first page of records
-	Newer  string // records after those of the table
-	Older  string // and before them
+	Class string
+	Head  []cell
+	Rows  [][]cell
+	Empty string // shown if there are no rows
+	Keep  bool   // show the headings even without rows
+	Next  string // the next page
+	First string // the first page, if this is another one
 }
 
 // cell is a text that may be a link, or opens to show more.
@@ -169,6 +166,7 @@ type cell struct {
 	Opens    bool   // a script shows the page that To names below the row
 	Time     bool   // Text is in timeFormat, and a script may show it in the browser's zone
 	Class    string // number, code, good, bad, or empty
+	Span     int    // columns, if it has several
 	Check    string // the name of a checkbox, whose value is Text
 	Detail   string // shown when the cell is opened
 	Badge    tone   // shows the text as a badge

@@ -15,8 +15,8 @@ const sampledOffsets = 10
 
 // newRecordEditor returns the empty form. s is the search of the page.
 func (v *visit) newRecordEditor(t *v1.TopicDescription, s *search) *part {
-	newest := s.records
-	if r := s.readRequest; len(newest) == 0 || r.Filter != "" || r.From != "" || r.Until != "" || len(r.Ranges) > 0 {
+	newest := s.rows
+	if r := s.selection; len(newest) == 0 || r.Filter != "" || r.From != "" || s.tail == "" {
 		newest = append(v.sampleNewest(t), newest...)
 	}
 	ctx, cancel := context.WithTimeout(v.r.Context(), schemaTimeout)
@@ -43,11 +43,9 @@ func (v *visit) sampleNewest(t *v1.TopicDescription) []row {
 	if last == nil {
 		return nil
 	}
-	s := &search{maxValueBytes: longValue, maxRecords: sampledOffsets, remaining: ranges{}}
-	s.readRequest = &v1.ReadRequest{Topic: t.Name, Ranges: cli.FormatRanges(last)}
-	s.request = s.readRequest
-	_ = v.run(s, t, initialSearchTimeout) // a user may write without permission to read
-	return s.records
+	s := v.newSearch(&v1.ReadRequest{Topic: t.Name, Ranges: cli.FormatRanges(last)}, sampledOffsets)
+	_ = s.runFor(t, "", initialSearchTimeout) // a user may write without permission to read
+	return s.rows
 }
 
 // schemaInUse returns the first schema ID in a part of some records. Other binary data can seem to have one. The registry must therefore confirm

@@ -39,7 +39,7 @@ func (v *visit) producerIDs(name string) error {
 		open := optional(p.TransactionStart)
 		if p.TransactionStart != nil {
 			at := strconv.FormatInt(*p.TransactionStart, 10)
-			open.To = buildURL(topicPage(name, ""), "partition", strconv.Itoa(int(p.Partition)), "from", at)
+			open.To = buildURL(topicPage(name, ""), "partition", strconv.Itoa(int(p.Partition)), "from", at, "order", "oldest")
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
 			number(p.Partition), {Text: strconv.FormatInt(p.ProducerId, 10), Class: "number"}, number(p.ProducerEpoch), number(p.LastSequence), timestamp(p.LastTimestamp), open,

@@ -75,7 +75,7 @@ func record(v *visit) error {
 	shown.TimeType = r.GetTimestampType()
 	shown.About = []link{
 		{"key " + sizeOf(r.Key) + ", value " + sizeOf(r.Value), ""},
-		{"Surrounding records", buildURL(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
+		{"Surrounding records", buildURL(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-", partition, max(offset-pageSize/2, 0)), "order", "oldest")},
 	}
 	may := v.allowed(name)
 	if may.withAnyTopic("WRITE") {

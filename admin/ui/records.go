@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -9,26 +10,22 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
 )
 
-// searchStatus is the progress of a search, and the state from which the script resumes it.
-type searchStatus struct {
-	Text   string
-	Share  int    // percentage scanned
-	Stream string // URL that streams more rows
-	At     string // the remaining offset ranges
-	Cursor string // from which new records are followed
-	Runs   bool   // the script continues automatically
-	On     string // URL that continues the search without JavaScript
+var orderLabels = map[string]string{"newest": "Newest first", "oldest": "Oldest first"}
 
-	Export            link   // downloads the matching records from the API
+// searchStatus is the progress of a search, and the actions on all of its matches.
+type searchStatus struct {
+	progress
+	Path              string // of the page
+	Replay            string
+	Export            string // downloads the matching records from the API
 	ExportUncommitted string // the same with open and aborted transactions, if the page shows those
 	ExportFile        string
-
-	counts
-	Warning string // about records that could not be decoded
 }
 
 // records shows records of a topic, and the form that writes one.
@@ -38,8 +35,8 @@ func records(v *visit) error {
 	if err != nil {
 		return err
 	}
-	s, request, err := v.searchFor(t)
-	partitions := partitionChoices(t)
+	s, err := v.searchFor(name)
+	request, cursor := s.selection, v.get("cursor")
 	may := v.allowed(name)
 	if may.with(name, "DELETE") {
 		v.Delete = link{"Delete records or topic…", topicPage(name, "/delete")}
@@ -47,30 +44,38 @@ func records(v *visit) error {
 	if err == nil {
 		s.selectable = may.withAnyTopic("WRITE")
 		timeout := initialSearchTimeout
-		if v.get("at") != "" {
+		if cursor != "" {
 			timeout = searchTimeout
 		}
-		err = v.run(s, t, timeout)
+		err = s.runFor(t, cursor, timeout)
 	}
 	if may.with(name, "WRITE") {
 		v.include(v.newRecordEditor(t, s))
 	}
-	v.recordsForm(request, partitions)
+	v.recordsForm(request, partitionChoices(t))
 	if err != nil {
 		return err
 	}
 	found := v.add("")
-	found.Search = v.searchStatus(s, t, request)
+	found.Search = s.status()
 	found.Table = &table{Class: "records", Head: head("", "Timestamp", "Partition:offset", "Key"), Keep: true, Empty: emptyResultText(v.r.Form, t, may)}
 	found.Table.Head = append(found.Table.Head, s.columns.headings()...)
 	var problem error
-	if found.Table.Rows, problem = s.rows(v.r.Context()); problem != nil {
+	if found.Table.Rows, problem = s.tableRows(); problem != nil {
 		found.addLine("faint", link{remark(problem), ""})
 	}
-	withoutSchema := slices.ContainsFunc(s.records, func(r row) bool { return r.Value != nil && !hasValueSchema(r.Record) })
-	v.recordCommands(request, v.Schemas != nil && problem == nil && len(s.records) > 0 && !withoutSchema)
+	withoutSchema := slices.ContainsFunc(s.rows, func(r row) bool { return r.Value != nil && !hasValueSchema(r.Record) })
+	v.recordCommands(request, v.Schemas != nil && problem == nil && len(s.rows) > 0 && !withoutSchema)
 	if missing := unavailablePartitions(t, request.Partitions); len(missing) > 0 {
 		found.addLine("caution", link{"The records of these partitions are missing, because no leader responds: " + shortened(ids(missing), shortValue), ""})
+	} else if s.Incomplete {
+		found.addLine("caution", link{"Partitions that had no leader when this search began are missing. Select Apply to include them.", ""})
+	}
+	if len(request.Ranges) > 0 {
+		found.addLine("faint", link{"Only these offsets are listed: " + shortened(v.get("at"), shortValue) + ". ", ""}, link{"All records", topicPage(name, "")})
+	}
+	if s.oldestFirst {
+		found.addLine("faint", link{"Each partition is in offset order, so an older timestamp can follow a newer one.", ""})
 	}
 	found.Lines = append(found.Lines, waitingCaution(t)...)
 	if s.selectable {
@@ -78,10 +83,12 @@ func records(v *visit) error {
 			{Name: "selected", Kind: "hidden", Value: "true"},
 		}}
 	}
-	older, newer := s.neighbours(t)
-	found.Table.Older, found.Table.Newer = v.rangesURL(s, older, true), v.rangesURL(s, newer, false)
-	if s.backward && v.get("at") != "" {
-		found.Table.Newest = buildURL(topicPage(name, ""), "filter", request.Filter, "columns", v.get("columns"), "isolation", v.get("isolation"))
+	if strings.Contains(found.Search.Next, "cursor=") {
+		found.Table.Next = topicPage(name, found.Search.Next)
+	}
+	if cursor != "" {
+		found.Table.First = topicPage(name, s.listQuery(""))
+		found.addLine("faint", link{"The first " + plural(int(s.Found)-len(s.rows), "row") + " of this search are on earlier pages.", ""})
 	}
 	return nil
 }
@@ -107,8 +114,9 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 	section := v.add("")
 	section.Form = &form{To: topicPage(request.Topic, ""), Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "e.g. paid key=42 value.total>100"},
-		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short", Calendar: true},
+		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Start", Class: "short", Calendar: true},
 		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short", Calendar: true},
+		{Name: "order", Label: "Order", Kind: "choice", Value: v.get("order"), Choices: []string{"newest", "oldest"}, Labels: orderLabels},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
 		{Name: "isolation", Label: "Isolation level", Kind: "choice", Value: v.get("isolation"), Choices: isolationLevels},
 		{Name: "columns", Label: "Columns", Class: "grow", Value: v.get("columns"), Hint: "e.g. status, customer.name"},
@@ -118,7 +126,7 @@ func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 		"`OR` in capitals separates alternatives: `paid eu OR open` matches both `paid` and `eu`, or else `open`. There are no parentheses. Case matters.",
 		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON, Avro or Protobuf field, using one of `: = < > <= >=`.",
 		"`key=42` matches the key 42, and `key.id=42` compares a field of the key. Both also match records that contain the term as text. To avoid a match of `?key=42` in a value, write `key==42`.",
-		"From and To accept an offset, a timestamp such as `2026-01-31 12:00` (UTC unless it has a zone), or an age such as `15m` or `7d`. From also accepts `earliest`, or `-10` for the last ten records of each partition. Without a time in To, records with older timestamps may follow From.",
+		"From and To accept an offset, a timestamp such as `2026-01-31 12:00` (UTC unless it has a zone), or an age such as `15m` or `7d`. From also accepts `earliest`, or `-10` for the last ten records of each partition. Without a time in To, From is a start position, and late records after it are listed too.",
 		"Columns shows fields instead of the whole value: `status, customer.name, items.0.sku`. For a dot within a name, write `service\\.name`, here and in a filter.",
 		"`read_committed` omits aborted transactions, and ends at the first open one. An export does the same, unless you include uncommitted records.",
 		"On a delayed topic, times refer to when records became due.",
@@ -129,7 +137,7 @@ func emptyResultText(query url.Values, t *v1.TopicDescription, may allowed) stri
 	if query.Get("filter") != "" {
 		return "No matching records. The filter is case-sensitive, and so is the operator OR."
 	}
-	if query.Get("from")+query.Get("to")+query.Get("at") != "" || query.Get("isolation") == "read_committed" {
+	if query.Get("from")+query.Get("to")+query.Get("at")+query.Get("cursor") != "" || query.Get("isolation") == "read_committed" || len(unavailablePartitions(t, nil)) > 0 {
 		return "No matching records."
 	}
 	if slices.ContainsFunc(t.Partitions, func(p *v1.Partition) bool { return p.Waiting.GetRecords() > 0 }) {
@@ -141,33 +149,18 @@ func emptyResultText(query url.Values, t *v1.TopicDescription, may allowed) stri
 	return "The topic has no records. Select Produce record, or run: " + command("produce", positional(t.Name))
 }
 
-func (v *visit) searchStatus(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searchStatus {
-	end := &searchStatus{Text: s.summary(0, 0), Share: s.percentScanned(0), At: s.encodeRanges(s.remaining), Cursor: s.tailCursor(t)}
-	end.counts = s.total(counts{})
-	end.Warning = s.warning(0)
-	export := buildURL("/v1/topics"+segment(t.Name)+"/records", append(readQuery(request), "progress", "true")...)
+func (s *search) status() *searchStatus {
+	request := s.selection
+	status := &searchStatus{progress: s.progress(), Path: topicPage(request.Topic, ""), ExportFile: request.Topic + ".jsonl"}
+	status.Export = buildURL("/v1/topics"+segment(request.Topic)+"/records", append(readQuery(request), "progress", "true")...)
 	if !request.ReadCommitted {
-		end.ExportUncommitted = export
-		export += "&readCommitted=true"
+		status.ExportUncommitted = status.Export
+		status.Export += "&readCommitted=true"
 	}
-	end.Export = link{"Export all matches", export}
-	if len(request.Ranges) > 0 {
-		end.Export.Text = "Export from this page on"
+	if s.selectable {
+		status.Replay = buildURL(status.Path+"/replay", s.query()...)
 	}
-	end.ExportFile = t.Name + ".jsonl"
-	back := ""
-	if s.backward {
-		back = "true"
-	}
-	end.Stream = buildURL(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back, "columns", v.get("columns"), "isolation", v.get("isolation"),
-		"partition", ids(request.Partitions))
-	if s.dropped > 0 {
-		end.Text += fmt.Sprintf("; showing the newest %d", s.maxRecords)
-	}
-	if !s.done {
-		end.Runs, end.On = !s.full, v.rangesURL(s, s.remaining, s.backward)
-	}
-	return end
+	return status
 }
 
 func (v *visit) recordCommands(request *v1.ReadRequest, decodeValues bool) {
@@ -194,41 +187,72 @@ func recordPage(topic string, partition int32, offset int64) string {
 	return topicPage(topic, fmt.Sprintf("/records/%d/%d", partition, offset))
 }
 
-// rows returns the table rows for the matching records, and an error if some could not be decoded with their schemas.
-func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
-	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)
+// row is a record without the bytes that the page doesn't show.
+type row struct {
+	*v1.Record
+	key     sortKey
+	cells   []cell // nil until it is rendered
+	problem error  // of decoding it with its schemas
+}
+
+// newRow copies the start of a record, whose message shares its bytes with the fetched batch. Only a whole key or value can be decoded,
+// so a long one is rendered at once.
+func (s *search) newRow(record *v1.Record, key sortKey) row {
+	r := row{Record: record, key: key}
+	if max(len(record.Key), len(record.Value)) > longValue {
+		ctx, cancel := context.WithTimeout(s.ctx, schemaTimeout)
+		defer cancel()
+		s.render(ctx, &r)
+	}
+	record.Key = truncateUTF8(record.Key, longValue)
+	record.Value = truncateUTF8(record.Value, longValue)
+	record.Headers = schemaHeaders(record.Headers)
+	r.Record = proto.CloneOf(record)
+	return r
+}
+
+// tableRows returns the rows, then the candidates below a mark, and an error if some could not be decoded with their schemas.
+func (s *search) tableRows() (rows [][]cell, problem error) {
+	ctx, cancel := context.WithTimeout(s.v.r.Context(), schemaTimeout)
 	defer cancel()
-	decoder := newRecordDecoder(s.registry)
-	for _, r := range s.records {
-		position := fmt.Sprintf("%d:%d", r.GetPartition(), r.GetOffset())
-		key, value, err := decoder.decode(ctx, r.Record)
-		if err != nil && r.size == len(r.Value) { // else the row has only the first bytes
-			problem = err
+	for i, r := range slices.Concat(s.rows, s.candidates) {
+		if r.cells == nil {
+			s.render(ctx, &r)
 		}
-		text := brief(r.Value, value)
-		if r.size > len(r.Value) {
-			text = strings.TrimSuffix(text, " …") + " … " + size(ptr(int64(r.size))).Text
+		if i == len(s.rows) {
+			rows = append(rows, []cell{{Text: "Provisional: records that are not scanned yet may precede the rows below.", Class: "mark provisional", Span: len(r.cells)}})
 		}
-		checkbox := cell{}
-		if s.selectable {
-			checkbox = cell{Check: "record", Text: position}
-		}
-		cells := []cell{
-			checkbox, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time", Time: true},
-			{Text: position, To: recordPage(r.Topic, r.GetPartition(), r.GetOffset()), Opens: true, Class: "place"}, {Text: brief(r.Key, key), Class: "code"}, {Text: text, Class: "code value"},
-		}
-		if r.Key == nil {
-			cells[3].Class = "code null"
-		}
-		if r.Value == nil {
-			cells[4].Class = "code null"
-		}
-		if len(r.fields) > 0 {
-			cells = append(cells[:4], r.fields...)
-		}
-		rows = append(rows, cells)
+		rows = append(rows, r.cells)
+		problem = cmp.Or(problem, r.problem)
 	}
 	return rows, problem
+}
+
+func (s *search) render(ctx context.Context, r *row) {
+	position := fmt.Sprintf("%d:%d", r.GetPartition(), r.GetOffset())
+	key, value, err := s.decoder.decode(ctx, r.Record)
+	text := brief(r.Value, value)
+	if len(r.Value) > longValue {
+		text = strings.TrimSuffix(text, " …") + " … " + sizeOf(r.Value)
+	}
+	checkbox := cell{}
+	if s.selectable {
+		checkbox = cell{Check: "record", Text: position}
+	}
+	r.problem = err
+	r.cells = []cell{
+		checkbox, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time", Time: true},
+		{Text: position, To: recordPage(r.Topic, r.GetPartition(), r.GetOffset()), Opens: true, Class: "place"}, {Text: brief(r.Key, key), Class: "code"}, {Text: text, Class: "code value"},
+	}
+	if r.Key == nil {
+		r.cells[3].Class = "code null"
+	}
+	if r.Value == nil {
+		r.cells[4].Class = "code null"
+	}
+	if fields := s.columns.cells(r.Record); len(fields) > 0 {
+		r.cells = append(r.cells[:4], fields...)
+	}
 }
 
 func ptr[T any](v T) *T { return &v }

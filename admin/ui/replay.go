@@ -27,7 +27,8 @@ var partitioningLabels = map[string]string{"auto": "Keep if the partition counts
 
 // replay is a selection of records that are to be written again, each to a topic of its own or all to one.
 type replay struct {
-	*search
+	scan
+	readRequest  *v1.ReadRequest
 	selected     map[recordPosition]bool // nil: all that the request finds
 	into         string                  // the topic, or
 	header       string                  // the header that names it
@@ -37,6 +38,15 @@ type replay struct {
 type recordPosition struct {
 	partition int32
 	offset    int64
+}
+
+// addTo extends the range of the record's partition to contain it.
+func (p recordPosition) addTo(within ranges) {
+	span, ok := within[p.partition]
+	if !ok {
+		span.Start = p.offset
+	}
+	within[p.partition] = cli.OffsetRange{Start: min(span.Start, p.offset), End: max(span.End, p.offset+1)}
 }
 
 func parseRecordPosition(text string) (recordPosition, error) {
@@ -56,10 +66,11 @@ func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 		return nil, invalid("partitioning: %.40q must be auto, keep or key", r.partitioning)
 	}
 	var err error
-	r.search, _, err = v.searchFor(t)
+	r.readRequest, err = v.selection(t.Name)
 	if err != nil {
 		return nil, err
 	}
+	r.request = r.readRequest
 	if !v.r.Form.Has("record") && !v.r.Form.Has("selected") { // a browser sends nothing for unticked boxes
 		r.readRequest.ReadCommitted = v.get("isolation") != "read_uncommitted"
 		return r, nil
@@ -72,11 +83,7 @@ func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 			return nil, err
 		}
 		r.selected[p] = true
-		span, ok := within[p.partition]
-		if !ok {
-			span = cli.OffsetRange{Start: p.offset}
-		}
-		within[p.partition] = cli.OffsetRange{Start: min(span.Start, p.offset), End: max(span.End, p.offset+1)}
+		p.addTo(within)
 	}
 	if len(r.selected) == 0 {
 		return nil, invalid("no records selected")
@@ -187,12 +194,17 @@ func replayRecords(v *visit) (*plan, error) {
 	}
 	pinned := v.pinned
 	var targets map[string]*v1.TopicDescription
+	editor := &part{Heading: "Destination"}
 	if pinned == nil {
-		pinned, targets, err = v.previewReplay(r, source)
+		pinned, targets, err = v.previewReplay(r, source, editor)
 	} else {
 		targets, _, err = v.lookUpTopics(pinned["target"]...)
 	}
+	if editor.Form == nil {
+		editor = nil
+	}
 	if err != nil || !pinned.Has("target") {
+		v.include(editor)
 		return nil, err
 	}
 	run := &replayRun{replay: r, v: v, targets: map[string]bool{}}
@@ -207,14 +219,22 @@ func replayRecords(v *visit) (*plan, error) {
 	if !r.done {
 		button += " and the uncounted rest"
 	}
+	button += " to " + topicList(pinned["target"])
 	return &plan{
-		button: button, pinned: pinned, depends: depends, next: topicPage(name, ""),
+		button: button, editor: editor, pinned: pinned, depends: depends, next: topicPage(name, ""),
 		apply: func(context.Context) error { return run.run() },
 	}, checkUnprotected(pinned["target"]...)
 }
 
-// previewReplay prompts for the destination, and counts the records for each topic. It pins the offsets, so that later records are not replayed.
-func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned url.Values, targets map[string]*v1.TopicDescription, err error) {
+func topicList(names []string) string {
+	if len(names) > 3 {
+		return strings.Join(names[:2], ", ") + " and " + plural(len(names)-2, "more topic")
+	}
+	return strings.Join(names, ", ")
+}
+
+// previewReplay puts the form into editor, and counts the records for each topic. It pins the offsets, so that later records are not replayed.
+func (v *visit) previewReplay(r *replay, source *v1.TopicDescription, editor *part) (pinned url.Values, targets map[string]*v1.TopicDescription, err error) {
 	if c := v.outcome.Replay; c != nil {
 		v.add("").Lines = r.retries(c.Failed)
 	}
@@ -229,7 +249,7 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 	if p.undecoded > 0 {
 		pinned.Set("undecoded", "previewed")
 	}
-	if warning := p.warning(0); warning != "" {
+	if warning := p.warning(); warning != "" {
 		v.add("").addLine("caution", link{warning, ""})
 	}
 	if missing := len(r.selected) - int(p.records); missing > 0 && p.done && v.get("at") == "" {
@@ -246,11 +266,14 @@ func (v *visit) previewReplay(r *replay, source *v1.TopicDescription) (pinned ur
 		return nil, nil, nil
 	}
 	where := v.add("")
-	where.addLine("", link{plural(int(p.records), "record") + " selected from ", ""}, link{source.Name, topicPage(source.Name, "")}, link{". Choose a destination.", ""})
+	where.addLine("", link{plural(int(p.records), "record") + " selected from ", ""}, link{source.Name, topicPage(source.Name, "")}, link{".", ""})
 	if !p.done {
 		where.addLine("caution", link{fmt.Sprintf("Counting stopped after %v. The remaining matches will also be replayed.", previewTimeout), ""})
 	}
-	where.Form = v.replayForm(p)
+	editor.Form = v.replayForm(p)
+	if r.into != "" && r.header != "" {
+		return nil, nil, invalid("enter either a destination topic or a header, not both")
+	}
 	if r.into == "" && r.header == "" {
 		return nil, nil, nil
 	}
@@ -338,7 +361,7 @@ func topicsOf(counts map[string]int64) (topics []string) {
 }
 
 func (v *visit) replayForm(p *replayCount) *form {
-	f := &form{To: v.r.URL.EscapedPath(), Button: "Preview", Post: len(v.get("at")) > maxRangesBytes}
+	f := &form{To: v.r.URL.EscapedPath(), Button: "Preview", Post: len(v.get("at")) > maxRangesBytes || len(v.r.Form["record"]) > retriesPerLink}
 	for _, name := range append([]string{"record", "at", "from", "to", "partition", "filter"}, when(v.get("at") != "", "id")...) {
 		f.Fields = append(f.Fields, hidden(name, v.r.Form[name]...)...)
 	}

@@ -49,13 +49,10 @@ func latestPosition(saved *replayCheckpoint, button string) string {
 }
 
 // countOffsets returns 0 for malformed ranges, which the read rejects.
-func countOffsets(at string) (n int64) {
+func countOffsets(at string) int64 {
 	offsets, _, _ := timetext.CutRange(strings.Split(at, ","))
 	spans, _ := cli.ParseRanges(offsets)
-	for _, span := range spans {
-		n += span.End - span.Start
-	}
-	return n
+	return offsetCount(spans)
 }
 
 // replayRun produces the selected records in batches, and reports the result of each batch on the page.
@@ -130,8 +127,7 @@ func (r *replayRun) onRecord(record *v1.Record) error {
 	if r.wants(record) && !planned && isTopic(target) && !slices.Contains(r.v.pinned["skipped"], target) { // the count was incomplete
 		return cmp.Or(r.write(), r.needsPreview("topic "+target+" was not in the preview"))
 	}
-	span := r.remaining[record.GetPartition()]
-	r.remaining[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: span.End}
+	r.advance(record)
 	if !r.wants(record) {
 		return nil
 	}
@@ -246,7 +242,7 @@ func (r *replayRun) showRetries(positions []string) {
 func (r *replayRun) end(err error) {
 	v := r.v
 	report := &part{}
-	if warning := r.warning(0); warning != "" {
+	if warning := r.warning(); warning != "" {
 		report.addLine("caution", link{warning, ""})
 	}
 	if r.Skipped > 0 {
@@ -263,7 +259,7 @@ func (r *replayRun) end(err error) {
 	if missing := previewed - r.Produced - r.Failures; missing > 0 && r.Remaining == "" {
 		reasons = append(reasons, plural(missing, "selected record")+" not found in the topic")
 	}
-	produced := plural(r.Produced, "record") + " produced. "
+	produced := plural(r.Produced, "record") + " produced to " + topicList(v.pinned["target"]) + ". "
 	if len(reasons) == 0 && r.Remaining == "" {
 		report.addLine("good", link{"Done: " + produced, ""}, link{"Back to records", v.outcome.Next})
 	} else {

@@ -23,14 +23,14 @@ func startReplay(remaining ranges, pinned url.Values) (*replayRun, *httptest.Res
 	v := &visit{console: &console{Options{Plans: plans.New(1, nil)}}, r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page}
 	v.claim = v.Plans.Claim(v.Plans.Issue(""), "", "")
 	v.pinned = pinned
-	r := &replay{search: &search{remaining: remaining, readRequest: &v1.ReadRequest{Topic: "dead"}}, into: "orders"}
+	r := &replay{scan: scan{remaining: remaining}, readRequest: &v1.ReadRequest{Topic: "dead"}, into: "orders"}
 	return &replayRun{replay: r, replayCheckpoint: &replayCheckpoint{Remaining: r.formatRanges(remaining)}, v: v, targets: map[string]bool{"orders": true}}, page
 }
 
 // Records in an incomplete batch are not produced if the read fails. The replay must resume with them, however long its ranges are.
 func TestReplayResumesWithUnwrittenRecords(t *testing.T) {
 	remaining := ranges{}
-	for p := range int32(maxRangesBytes) {
+	for p := range int32(4000) {
 		remaining[p] = cli.OffsetRange{Start: 5, End: 9}
 	}
 	r, page := startReplay(remaining, nil)

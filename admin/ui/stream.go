@@ -2,12 +2,12 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -32,74 +32,138 @@ const (
 
 // update is an event for the script of the page.
 type update struct {
-	Rows   string `json:"rows"`  // HTML
-	Count  int    `json:"count"` // of the rows
-	Below  bool   `json:"below"` // the rows belong below the others
-	Flood  bool   `json:"flood"` // see floodRows
-	Text   string `json:"text"`
-	Share  int    `json:"share"`
-	At     string `json:"at"`               // the remaining offset ranges
-	Cursor string `json:"cursor,omitempty"` // resumes a live tail
-	State  string `json:"state"`            // runs, full or done
-
-	counts
-	Warning string `json:"warning,omitempty"`
+	progress
+	Rows    string `json:"rows"`    // HTML
+	Count   int    `json:"count"`   // of a live tail's rows
+	Omitted int    `json:"omitted"` // its matches that are not among them
+	Flood   bool   `json:"flood"`   // see floodRows
 }
 
 // streamRecords continues the search of a page, or follows the topic, and sends rows as server-sent events.
 func streamRecords(v *visit) error {
-	topic := v.topic()
-	s, request, err := v.searchFor(&v1.TopicDescription{Name: topic})
+	s, err := v.searchFor(v.topic())
 	if err != nil {
 		return err
 	}
 	s.selectable = v.allowed().withAnyTopic("WRITE")
-	var before counts
-	before.Looked, _ = strconv.ParseInt(v.get("looked"), 10, 64)
-	before.Undecoded, _ = strconv.ParseInt(v.get("undecoded"), 10, 64)
-	before.Found, _ = strconv.ParseInt(v.get("found"), 10, 64)
-	if request.Follow = v.get("follow") != ""; request.Follow {
-		s.newest, s.backward, s.maxRecords = true, false, followedRows
-		request.Cursor = v.get("cursor")
-		if len(request.Ranges) == 0 {
-			request.From = "latest"
-		}
-	}
 	v.w.Header().Set("Content-Type", "text/event-stream")
 	v.streamed = true
-	sent := time.Now()
-	leaders := leaderCheck{v: v, request: request}
-	defer leaders.calls.wait()
-	send := func(state string) error {
-		sent = time.Now()
-		u := s.update(v.r.Context(), state, request.Follow, before)
-		if request.Follow {
-			u.Text += leaders.notice()
-		}
-		return sendEvent(v.w, "", u)
-	}
-	flush := func() error {
-		if time.Since(sent) < updateInterval || s.initial == nil {
-			return nil
-		}
-		return send("runs")
-	}
-	s.onUpdate = flush
-	if s.backward && !request.Follow {
-		s.onUpdate = func() error { return send("runs") }
-		err = v.runBackward(v.r.Context(), s, &v1.TopicDescription{})
+	if v.get("follow") != "" {
+		err = s.follow(v.r.Context())
 	} else {
-		err = v.Server.Call(rpc.WithFlush(v.r.Context(), flush), v1.RecordServiceReadProcedure, nil, s)
+		err = s.stream(v.r.Context())
 	}
 	switch {
-	case s.full:
-		return send("full")
-	case err != nil && rpc.Error(err).Code() == connect.CodeUnavailable: // the script reconnects
+	case err == nil:
+		return nil
+	case rpc.Error(err).Code() == connect.CodeUnavailable: // the script reconnects
 		return sendEvent(v.w, "error", rpc.Error(err).Error())
-	case err != nil:
-		return sendEvent(v.w, "problem", rpc.Error(err).Error())
 	}
-	return send("done")
+	return sendEvent(v.w, "problem", rpc.Error(err).Error())
+}
+
+func (s *search) stream(ctx context.Context) error {
+	t, err := s.v.describeTopic(s.selection.Topic)
+	if err != nil {
+		return err
+	}
+	if err := s.begin(ctx, t, s.v.get("cursor")); err != nil {
+		return err
+	}
+	var sent time.Time
+	send := func() error {
+		sent = time.Now()
+		return s.send(update{progress: s.progress()})
+	}
+	err = s.run(ctx, func() error {
+		if time.Since(sent) < updateInterval {
+			return nil
+		}
+		return send()
+	})
+	return cmp.Or(err, send())
+}
+
+// send adds the rows since the last update, and the provisional ones.
+func (s *search) send(u update) error {
+	var text bytes.Buffer
+	rows, _ := s.tableRows()
+	_ = pageTemplate.ExecuteTemplate(&text, "rows", rows) // writes to a buffer cannot fail
+	u.Rows = text.String()
+	s.rows = nil
+	return sendEvent(s.v.w, "", u)
+}
+
+// liveTail sends the newest matches of each interval, and counts the others.
+type liveTail struct {
+	scan
+	list     *search
+	cursor   *readcursor.Cursor // of the last progress message
+	found    int64              // before this interval
+	received int                // in this interval
+	flooded  bool               // the previous interval omitted records
+	sent     time.Time
+	leaders  leaderCheck
+}
+
+func (s *search) follow(ctx context.Context) error {
+	r := s.selection
+	request := &v1.ReadRequest{
+		Topic: r.Topic, Partitions: r.Partitions, Filter: r.Filter, ReadCommitted: r.ReadCommitted, From: "latest", Cursor: s.v.get("cursor"), Follow: true, Announce: true,
+	}
+	s.ctx = ctx
+	s.wanted = followedRows
+	t := &liveTail{list: s, sent: time.Now(), leaders: leaderCheck{v: s.v, request: request}}
+	t.request = request
+	defer t.leaders.calls.wait()
+	return s.v.Server.Call(rpc.WithFlush(ctx, t.flush), v1.RecordServiceReadProcedure, nil, t)
+}
+
+// Send implements connect.ServerStream.
+func (t *liveTail) Send(msg any) (err error) {
+	m := msg.(*v1.ReadResponse)
+	if m.Progress == nil {
+		t.received++
+		t.advance(m.Record)
+		t.list.admit(m.Record)
+		return nil
+	}
+	if t.cursor == nil {
+		t.found = m.Progress.Found
+	}
+	t.applyProgress(m.Progress)
+	t.cursor, err = readcursor.Parse(m.Progress.Cursor)
+	if err != nil {
+		return err
+	}
+	return t.flush()
+}
+
+func (t *liveTail) flush() error {
+	if time.Since(t.sent) < updateInterval || t.cursor == nil {
+		return nil
+	}
+	t.sent = time.Now()
+	t.found += int64(t.received)
+	s := t.list
+	s.rows, s.candidates = s.candidates, nil
+	u := update{Flood: t.flooded && t.received > followedRows}
+	if u.Flood {
+		s.rows = s.rows[:floodRows]
+	}
+	u.Count = len(s.rows)
+	u.Omitted = t.received - u.Count
+	t.flooded = u.Omitted > 0
+	t.received = 0
+	next := readcursor.Cursor{Topic: t.cursor.Topic, Fixed: t.cursor.Fixed, Found: t.found, Ranges: ranges{}}
+	for p, span := range t.remaining {
+		next.Advance(p, span.Start, 0)
+	}
+	u.progress = progress{
+		Text: "Live tail: " + plural(int(t.found), "new record") + t.leaders.notice(), Share: 100, Runs: true,
+		Next: s.listQuery(next.String(), "follow", "true"), Warning: t.warning(),
+	}
+	return s.send(u)
 }
 
 // leaderCheck repeats offlineNotice in the background, so that slow metadata does not hold back the records of healthy partitions.
@@ -144,49 +208,6 @@ func (v *visit) offlineNotice(request *v1.ReadRequest) string {
 		return ""
 	}
 	return " · waiting for offline partitions: " + shortened(ids(offline), shortValue)
-}
-
-// update takes the rows that a search has found since the last one. before has the totals of its earlier requests.
-func (s *search) update(ctx context.Context, state string, follows bool, before counts) update {
-	if !s.backward {
-		s.sortAndTrim()
-	}
-	u := update{Text: s.summary(before.Looked, before.Found), Share: s.percentScanned(before.Looked), At: s.encodeRanges(s.remaining), State: state, Below: s.backward && !follows}
-	u.counts = s.total(before)
-	u.Warning = s.warning(before.Undecoded)
-	if follows {
-		u.Text = "Live tail: " + plural(int(u.Found), "new record")
-		u.Share = 100
-		u.Cursor = s.advancedCursor()
-		if s.dropped > 0 {
-			u.Text += " · showing only the newest"
-		}
-		if u.Flood = s.flooded && s.dropped > 0; u.Flood {
-			s.records = s.records[:floodRows]
-		}
-		s.flooded, s.dropped = s.dropped > 0, 0
-	}
-	if u.Count = len(s.records); u.Count > 0 {
-		var text bytes.Buffer
-		rows, _ := s.rows(ctx)
-		_ = pageTemplate.ExecuteTemplate(&text, "rows", rows) // writes to a buffer cannot fail
-		u.Rows = text.String()
-	}
-	s.records = s.records[:0]
-	return u
-}
-
-// advancedCursor returns the position of a live tail after the records that it has received. The script keeps the counts.
-func (s *search) advancedCursor() string {
-	last, err := readcursor.Parse(s.cursor)
-	if err != nil {
-		return "" // there was no progress message yet
-	}
-	cursor := readcursor.Cursor{Topic: last.Topic, Fixed: last.Fixed, Ranges: ranges{}}
-	for p, span := range s.remaining {
-		cursor.Advance(p, span.Start, 0)
-	}
-	return cursor.String()
 }
 
 // sendEvent sends a server-sent event with a message in JSON.

@@ -3,6 +3,7 @@ package ui
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
 )
@@ -146,7 +147,7 @@ func (n *treeNode) line(out *strings.Builder, maxBytes int) {
 		}
 		out.WriteString(ends[1:])
 	case "text":
-		quoted, _ := json.Marshal(shortened(n.Text, maxBytes))
+		quoted, _ := jsontext.AppendQuote(nil, shortened(n.Text, maxBytes)) // it replaces invalid UTF-8
 		out.Write(quoted)
 	default:
 		out.WriteString(n.Text)

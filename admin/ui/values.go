@@ -80,7 +80,7 @@ func treeOf(b []byte) (name string, tree *treeNode) {
 	return "Protobuf", treeOfProtobuf(b)
 }
 
-// brief writes a key or value in one line. b may have only the first bytes.
+// brief writes a key or value in one line.
 func brief(b []byte, known *bytesView) string {
 	var tree *treeNode
 	if known != nil {

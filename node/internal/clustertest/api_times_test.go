@@ -31,7 +31,7 @@ func TestTimeRangeComparesEachRecordAndSurvivesResumption(t *testing.T) {
 		const from, until = "1970-01-01+00:00:01", "1970-01-01+00:00:02.000Z"
 		check("/v1/topics/a/records?from="+from+"&until="+until, 500)
 		page := check("/topics/a?from="+from+"&to="+until, 0)
-		check(html.UnescapeString(regexp.MustCompile(`/topics/a\?at=[^"]*`).FindString(page)), 0)
+		check(html.UnescapeString(regexp.MustCompile(`/topics/a\?cursor=[^"]*`).FindString(page)), 0)
 		if page := u.must("GET /topics/a?to="+until, ""); !strings.Contains(page, "0:1499") || strings.Contains(page, "too-late") {
 			t.Errorf("the newest records before a time: %s", page)
 		}

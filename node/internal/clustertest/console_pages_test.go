@@ -164,7 +164,7 @@ func TestConsoleShowsAndAbortsTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 		u.expect("GET /transactions", "", 200, `<a href="/transactions/abort?id=billing-1">`)
-		offset := regexp.MustCompile(`<a href="/topics/orders\?from=(\d+)&amp;partition=(\d)">(\d+)</a>`).FindStringSubmatch(u.must("GET /topics/orders/clients", ""))
+		offset := regexp.MustCompile(`<a href="/topics/orders\?from=(\d+)&amp;order=oldest&amp;partition=(\d)">(\d+)</a>`).FindStringSubmatch(u.must("GET /topics/orders/clients", ""))
 		if offset == nil || offset[1] != "1" {
 			t.Fatalf("no open transaction: %v", offset)
 		}

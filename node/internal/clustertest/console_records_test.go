@@ -88,7 +88,8 @@ func TestConsoleRedrivesRecordsByHeader(t *testing.T) {
 
 // found is an event of the console's stream of records.
 type found struct {
-	Rows, Text, At, State, Cursor string
+	Rows, Text, Next string
+	Runs             bool
 }
 
 // events reads the events of a stream until one marks its end, or until enough returns true.
@@ -110,10 +111,11 @@ func events(t *testing.T, u apiUser, path string, enough func(found) bool) (last
 		if err := json.Unmarshal([]byte(data), &last); err != nil {
 			t.Fatalf("%s: %v: %s", path, err, data)
 		}
-		for _, m := range regexp.MustCompile(`name="record" value="([^"]*)"`).FindAllStringSubmatch(last.Rows, -1) {
+		settled, _, _ := strings.Cut(last.Rows, "Provisional")
+		for _, m := range regexp.MustCompile(`name="record" value="([^"]*)"`).FindAllStringSubmatch(settled, -1) {
 			places = append(places, m[1])
 		}
-		if last.State != "runs" || enough != nil && enough(last) {
+		if !last.Runs || (enough != nil && enough(last)) {
 			return last, places
 		}
 	}
@@ -135,25 +137,23 @@ func TestConsoleSearchResumes(t *testing.T) {
 			fmt.Fprintf(&lines, `{"partition":%d,"value":"%s"}`+"\n", i%3, value)
 		}
 		u.must("POST /v1/records?topic=orders", lines.String())
-		for _, back := range []string{"", "&back=true"} {
-			all, at := map[string]bool{}, "0:0-1000,1:0-1000,2:0-1000"
-			for at != "" {
-				last, places := events(t, u, "/topics/orders/stream?filter=wanted&at="+url.QueryEscape(at)+back, nil)
+		for _, order := range []string{"oldest", "newest"} {
+			all := map[string]bool{}
+			for next := "?filter=wanted&order=" + order; next != ""; {
+				last, places := events(t, u, "/topics/orders/stream"+next, nil)
 				for _, p := range places {
 					if all[p] {
 						t.Errorf("%s comes twice", p)
 					}
 					all[p] = true
 				}
-				if at = last.At; last.State == "done" {
-					break
-				}
+				next = last.Next
 			}
 			if !maps.Equal(all, want) {
-				t.Errorf("back=%q: found %d of %d", back, len(all), len(want))
+				t.Errorf("%s first: found %d of %d", order, len(all), len(want))
 			}
 		}
-		next := regexp.MustCompile(`data-cursor="([^"]*)"`).FindStringSubmatch(u.must("GET /topics/orders", ""))[1]
+		next := html.UnescapeString(regexp.MustCompile(`data-tail="([^"]*)"`).FindStringSubmatch(u.must("GET /topics/orders", ""))[1])
 		for i := range 5 { // records that are written while following is paused arrive later, also those of new partitions
 			if i >= 3 {
 				u.must("PATCH /v1/topics/orders", fmt.Sprintf(`{"partitions":%d}`, i+1))
@@ -161,14 +161,14 @@ func TestConsoleSearchResumes(t *testing.T) {
 			u.must("POST /v1/records?topic=orders", fmt.Sprintf(`{"partition":%d,"value":"new"}`, i)+"\n"+`{"partition":0,"value":"new"}`+"\n")
 			want := 2
 			count := 0
-			last, _ := events(t, u, "/topics/orders/stream?follow=true&cursor="+next, func(f found) bool {
+			last, _ := events(t, u, "/topics/orders/stream"+next, func(f found) bool {
 				count += strings.Count(f.Rows, "<tr>")
 				return count >= want
 			})
 			if count != want {
 				t.Errorf("%d new records, want %d", count, want)
 			}
-			next = last.Cursor
+			next = last.Next
 		}
 	})
 }
@@ -253,7 +253,7 @@ func TestConsoleShowsFieldsAsColumns(t *testing.T) {
 			u.expectPage(status, page, 200, ">9007199254740993<", ">&lt;i&gt;<", ">[1,null]<", ">–<", ">not decoded<")
 		}
 		status, page := u.call("GET /topics/orders?"+query, "")
-		u.expectPage(status, page, 200, ">a.&lt;b&gt;</th>", `value">null<`, "stream?back=true&amp;columns=id", "0-51&amp;back=true&amp;columns=id")
+		u.expectPage(status, page, 200, ">a.&lt;b&gt;</th>", `value">null<`, `data-tail="?columns=id`, `href="/topics/orders?columns=id`)
 		u.expect("GET /topics/orders?columns=1,2,3,4,5,6,7,8,9", "", 400, "at most 8 fields")
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"html"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -144,10 +145,10 @@ func TestConsolePaginatesRows(t *testing.T) {
 		}
 		u.must("POST /v1/records?topic=t000", lines.String())
 		page := u.must("GET /topics/t000", "")
-		if strings.Count(page, `value">v`) != 100 || !strings.Contains(page, `value">v249`) || !strings.Contains(page, "?at=0%3A0-150&amp;back=true") {
+		if strings.Count(page, `value">v`) != 100 || !strings.Contains(page, `value">v249`) {
 			t.Errorf("the last hundred: %s", page)
 		}
-		if page = u.must("GET /topics/t000?at=0:0-150&back=true", ""); strings.Count(page, `value">v`) != 100 || !strings.Contains(page, `value">v050`) {
+		if page = u.must("GET "+html.UnescapeString(regexp.MustCompile(`/topics/t000\?cursor=[^"]*`).FindString(page)), ""); strings.Count(page, `value">v`) != 100 || !strings.Contains(page, `value">v050`) {
 			t.Errorf("the hundred before: %s", page)
 		}
 	})

@@ -1,0 +1,216 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/timetext"
+)
+
+// A search lists the matches within the offsets that existed when it began, in an order that depends only on these records. Kafka reads
+// only forwards, so the search reads windows of offsets from one end, and keeps the best matches as candidates. A candidate becomes a row
+// once no unread record can precede it. Timestamps need not increase with offsets, so the two orders prove that differently:
+//
+//   - Newest first is sorted by timestamp. All offsets before the time index's result for a timestamp have older ones. A merge of the
+//     partitions' last records would be wrong: one late record would hide its whole partition.
+//   - Oldest first keeps each partition in offset order, and takes the partition whose next match is the oldest. No index bounds the
+//     timestamps of later offsets, so a sort would have to read the whole topic for every page.
+
+const (
+	shortWindow  = 150 * time.Millisecond // a window that took less is followed by a much larger one
+	longWindow   = 400 * time.Millisecond // a slower one is followed by a smaller one, because matches appear only when it ends
+	windowGrowth = 8
+	maxWindow    = 1 << 40         // offsets
+	maxLookup    = 253402300799999 // the last millisecond that has a date
+)
+
+// sortKey is the place of a record in a search. For the oldest first, time is the highest timestamp of the partition's matches so far.
+type sortKey struct {
+	time int64
+	recordPosition
+}
+
+func (s *search) compare(a, b sortKey) int {
+	if s.oldestFirst {
+		return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset))
+	}
+	return cmp.Or(cmp.Compare(b.time, a.time), cmp.Compare(a.partition, b.partition), cmp.Compare(b.offset, a.offset))
+}
+
+// run reads until the page is full or no record remains. The cursor is valid whenever it calls report, and also after an error.
+func (s *search) run(ctx context.Context, report func() error) error {
+	if err := s.seed(ctx); err != nil {
+		return err
+	}
+	for size := int64(pageSize); s.wanted > 0 && len(s.unread)+len(s.candidates) > 0; {
+		if size > pageSize && len(s.candidates) > 1 { // moves the cursor of a long search, which would otherwise resume at this candidate
+			if _, err := s.settle(ctx, 1); err != nil {
+				return err
+			}
+		}
+		needed, err := s.settle(ctx, len(s.candidates))
+		if err != nil {
+			return err
+		}
+		if len(needed) == 0 {
+			continue
+		}
+		window := s.window(needed, size)
+		began := time.Now()
+		if err := s.read(ctx, window); err != nil {
+			return err
+		}
+		s.markRead(window)
+		if took := time.Since(began); took < shortWindow && 4*s.admitted < size {
+			size = max(size, min(offsetCount(window), maxWindow)*windowGrowth) // a window can be smaller than size
+		} else if took > longWindow {
+			size = max(size/2, pageSize)
+		}
+		if err := report(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// seed takes candidates from just before the end of a time range, to show while the newer records are scanned for late ones.
+func (s *search) seed(ctx context.Context) error {
+	if s.Times == nil || s.oldestFirst {
+		return nil
+	}
+	newer, err := s.unreadSince(ctx, s.Times.End)
+	before := ranges{}
+	for p, span := range newer {
+		if start := s.unread[p].Start; start < span.Start {
+			before[p] = cli.OffsetRange{Start: start, End: span.Start}
+		}
+	}
+	if len(before) > 0 {
+		err = s.read(ctx, s.window(before, windowGrowth*pageSize))
+		s.caveats = caveats{} // these offsets are read again
+	}
+	return err
+}
+
+// settle makes rows of the first n candidates, or else returns the unread ranges in which a record may precede one of them.
+func (s *search) settle(ctx context.Context, n int) (needed ranges, err error) {
+	if n == 0 {
+		return s.unread, nil
+	}
+	last := s.candidates[n-1].key
+	if s.oldestFirst {
+		needed = maps.Clone(s.unread)
+		maps.DeleteFunc(needed, func(p int32, span cli.OffsetRange) bool {
+			return s.compare(sortKey{s.reached[p], recordPosition{p, span.Start}}, last) > 0
+		})
+	} else {
+		needed, err = s.unreadSince(ctx, last.time)
+	}
+	if err == nil && len(needed) == 0 {
+		s.rows = append(s.rows, s.candidates[:n]...)
+		s.candidates = s.candidates[n:]
+		s.wanted -= n
+		s.Found += int64(n)
+		s.last = last
+	}
+	return needed, err
+}
+
+// unreadSince returns the parts of the unread ranges that may have this timestamp or a newer one.
+func (s *search) unreadSince(ctx context.Context, timestamp int64) (ranges, error) {
+	if timestamp <= 0 || len(s.unread) == 0 {
+		return s.unread, nil
+	}
+	from := timetext.Format(time.UnixMilli(min(min(timestamp, maxLookup)+s.delay.Milliseconds(), maxLookup)))
+	since, _, err := s.v.resolve(ctx, &v1.ReadRequest{Topic: s.selection.Topic, From: from, Partitions: slices.Collect(maps.Keys(s.unread))})
+	for p, span := range since {
+		since[p] = cli.OffsetRange{Start: max(span.Start, s.unread[p].Start), End: s.unread[p].End}
+	}
+	maps.DeleteFunc(since, isEmptyRange)
+	return since, err
+}
+
+func isEmptyRange(_ int32, span cli.OffsetRange) bool { return span.Start >= span.End }
+
+// window returns about size offsets, in equal parts from the end of each range at which the search begins.
+func (s *search) window(of ranges, size int64) ranges {
+	window := ranges{}
+	for p, span := range of {
+		step := min((size-1)/int64(len(of))+1, span.End-span.Start)
+		window[p] = cli.OffsetRange{Start: span.End - step, End: span.End}
+		if s.oldestFirst {
+			window[p] = cli.OffsetRange{Start: span.Start, End: span.Start + step}
+		}
+	}
+	return window
+}
+
+func (s *search) markRead(window ranges) {
+	for p, span := range window {
+		if s.oldestFirst {
+			s.unread[p] = cli.OffsetRange{Start: span.End, End: s.unread[p].End}
+		} else {
+			s.unread[p] = cli.OffsetRange{Start: s.unread[p].Start, End: span.Start}
+		}
+	}
+	maps.DeleteFunc(s.unread, isEmptyRange)
+}
+
+func (s *search) read(ctx context.Context, window ranges) error {
+	r := s.selection
+	s.request = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: s.Times.AppendTo(cli.FormatRanges(window))}
+	s.ctx = ctx
+	s.admitted = 0
+	s.undecodedBefore = s.undecoded
+	return s.v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, s)
+}
+
+// Send implements connect.ServerStream.
+func (s *search) Send(msg any) error {
+	if m := msg.(*v1.ReadResponse); m.Progress != nil {
+		s.note(m.Progress)
+	} else {
+		s.admit(m.Record)
+	}
+	return nil
+}
+
+// admit makes a match a candidate, if it is among the best.
+func (s *search) admit(record *v1.Record) {
+	key := sortKey{record.GetTimestamp(), recordPosition{record.GetPartition(), record.GetOffset()}}
+	if s.oldestFirst {
+		key.time = max(key.time, s.reached[key.partition])
+		s.reached[key.partition] = key.time
+	} else if s.Found > 0 && s.compare(key, s.last) <= 0 {
+		return // it is listed already, but lies between offsets that are not
+	}
+	at, known := slices.BinarySearchFunc(s.candidates, key, func(r row, key sortKey) int { return s.compare(r.key, key) })
+	if at == s.wanted {
+		key.addTo(s.postponed)
+	} else if !known {
+		s.admitted++
+		s.candidates = slices.Insert(s.candidates, at, s.newRow(record, key))
+	}
+	if len(s.candidates) > s.wanted {
+		s.candidates[s.wanted].key.addTo(s.postponed)
+		s.candidates = s.candidates[:s.wanted]
+	}
+}
+
+// remaining returns the ranges that contain all matches after the last row.
+func (s *search) remaining() ranges {
+	all := maps.Clone(s.unread)
+	for p, span := range s.postponed {
+		recordPosition{p, span.Start}.addTo(all)
+		recordPosition{p, span.End - 1}.addTo(all)
+	}
+	for _, r := range s.candidates {
+		r.key.addTo(all)
+	}
+	return all
+}
