@@ -51,17 +51,16 @@ func TestSecondCopyOfARunIsDiscarded(t *testing.T) {
 			want := scattered(t, w, e)
 			first, firstMoves := planStep(t, e)
 			second, tasks := planStep(t, e)
-			var err error
-			if overtaken == "before reading" {
-				must(t, first.copy(firstMoves))
-				err = second.copy(tasks)
-			} else {
-				files := writeCopy(t, second, tasks)
-				must(t, first.copy(firstMoves))
-				err = second.install(files)
+			var files []*sortedFile
+			finish := func() error { return second.copy(tasks) }
+			if overtaken == "before installing" {
+				files = writeCopy(t, second, tasks)
+				finish = func() error { return second.install(files) }
 			}
-			if !errors.Is(err, errSourcesChanged) || e.Stats().SortedFiles != 1 {
-				t.Errorf("%d sorted files; the second job returned %v", e.Stats().SortedFiles, err)
+			must(t, first.copy(firstMoves))
+			installed := e.Stats().SortedFiles - len(files)
+			if err := finish(); !errors.Is(err, errSourcesChanged) || installed == 0 || e.Stats().SortedFiles != installed {
+				t.Errorf("%d sorted files instead of %d; the second job returned %v", e.Stats().SortedFiles, installed, err)
 			}
 			mustKeep(t, w, e, want)
 		})
