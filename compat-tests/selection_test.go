@@ -53,6 +53,7 @@ var gateTests = []string{
 
 	// Share groups, delayed delivery, Kafka Streams, Kafka Connect
 	"TestShareGroupFailover",
+	"TestKeyOrderThroughLeaderChanges",
 	"TestDelaysWithUnchangedClients",
 	"TestStreamsGroupCountsEachWordOnce",
 	"TestConnectWritesEachLineOnce",

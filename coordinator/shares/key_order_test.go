@@ -215,7 +215,10 @@ func (m *orderModel) injectFault(member string) {
 		m.forget(func(j *job) bool { return !j.ordered || !m.d.Ordered() })
 		m.failOver()
 	case 2: // a broken connection
-		if m.d.Release(member); !m.d.Ordered() {
+		if m.d.Ordered() {
+			m.d.Release(member)
+		} else if len(m.responses) == 0 {
+			m.d.Release(member)
 			m.forget(func(j *job) bool { return j.member == member })
 		}
 	case 3: // the application closes its consumer

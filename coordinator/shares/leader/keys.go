@@ -15,7 +15,7 @@ const (
 	lookAheadFactor = 10
 	// minLookAhead applies even if the node's memory for keys is used up, so that every group advances.
 	minLookAhead = 100
-	// bytesPerKey is the memory for a record in the look-ahead. One that is not the first of its key takes about a quarter.
+	// bytesPerKey covers a record in the look-ahead, with room for maps that grow. See BenchmarkLookAhead.
 	bytesPerKey = 200
 	// indexReadBytes is the size of one read for keys.
 	indexReadBytes = 256 << 10
