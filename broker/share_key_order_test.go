@@ -162,6 +162,19 @@ func TestDeletedRecordKeepsItsKeyWhileItIsLocked(t *testing.T) {
 	})
 }
 
+func TestNewLeaderWaitsForALockedRecordWhoseKeyIsGone(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1")
+		b.produceKeyed("a2")
+		anna := b.share("anna")
+		anna.wants(anna.await(), "0: 0-0/1 [a1]")
+		_, err := b.partition("t", 0).DeleteRecords(1)
+		must(t, err)
+		b.server.sharing.deliveries.Close()
+		anna.awaitAfter(time.Now(), "0: 1-1/1 [a2]")
+	})
+}
+
 func TestBatchWithoutReadableKeysIsDeliveredInOffsetOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := startWithUnreadable(t, 1, 0)

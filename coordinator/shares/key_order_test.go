@@ -93,10 +93,10 @@ func (m *orderModel) lookAhead() {
 	if m.d.LookAheadStopped() {
 		m.d.StartMoved(m.start)
 	}
-	if from, room := m.d.Unindexed(m.limit); room > 0 {
+	if from, capacity := m.d.Unindexed(m.limit); capacity > 0 {
 		before, batches := m.d.LookedAhead(), m.read(from)
-		if _, room = m.d.Unindexed(m.limit); room > 0 {
-			m.d.Index(from, room, batches)
+		if _, capacity = m.d.Unindexed(m.limit); capacity > 0 {
+			m.d.Index(from, capacity, batches)
 		}
 		if a := m.d.LookAhead(m.now, 3); a.Records > max(before, m.limit) && !a.Barrier {
 			m.fatalf("%d keys with a limit of %d", a.Records, m.limit)

@@ -96,9 +96,9 @@ func (d *Delivery) LookedAhead() int {
 // LookAheadStopped reports whether no more keys are read until some records are finished.
 func (d *Delivery) LookAheadStopped() bool { return d.keys != nil && (d.keys.full || d.keys.barrier) }
 
-// Unindexed returns the offset from which to read keys for Index, and for how many records there is room. limit is the most that LookedAhead
+// Unindexed returns the offset from which to read keys for Index, and how many records it may add. limit is the most that LookedAhead
 // may return. It exceeds MaxInFlight only while a member would otherwise get nothing.
-func (d *Delivery) Unindexed(limit int) (from kafkaproto.Offset, room int) {
+func (d *Delivery) Unindexed(limit int) (from kafkaproto.Offset, capacity int) {
 	k := d.keys
 	if k == nil {
 		return d.end, 0
@@ -125,15 +125,15 @@ func (d *Delivery) firstUnfinished(from kafkaproto.Offset) kafkaproto.Offset {
 	return max(first, from)
 }
 
-// Index adds the keys of the log's batches. from and room are the results of Unindexed. Like Take, it archives missing offsets and batches
+// Index adds the keys of the log's batches. from and capacity are the results of Unindexed. Like Take, it archives missing offsets and batches
 // with Skip.
-func (d *Delivery) Index(from kafkaproto.Offset, room int, batches []KeyedBatch) {
+func (d *Delivery) Index(from kafkaproto.Offset, capacity int, batches []KeyedBatch) {
 	k := d.keys
 	if k == nil || from > k.next { // the config has changed during the read
 		return
 	}
 	defer d.coalesce()
-	limit := k.records + room
+	limit := k.records + capacity
 	for i := range batches {
 		if b := &batches[i]; b.Last >= k.next && !d.indexBatch(b, limit) {
 			return

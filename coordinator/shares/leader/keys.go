@@ -15,7 +15,7 @@ const (
 	lookAheadFactor = 10
 	// minLookAhead applies even if the node's memory for keys is used up, so that every group advances.
 	minLookAhead = 100
-	// bytesPerKey covers a record in the look-ahead, with room for maps that grow. See BenchmarkLookAhead.
+	// bytesPerKey covers a record in the look-ahead, with a margin for maps that grow. See BenchmarkLookAhead.
 	bytesPerKey = 200
 	// indexReadBytes is the size of one read for keys.
 	indexReadBytes = 256 << 10
@@ -64,16 +64,16 @@ func (sp *sharePartition) lookAhead(o *Options) (more bool, err error) {
 		if sp.closeErr != nil {
 			return false, sp.closeErr
 		}
-		from, room := sp.d.Unindexed(sp.lookAheadLimit(o))
-		if room == 0 {
+		from, capacity := sp.d.Unindexed(sp.lookAheadLimit(o))
+		if capacity == 0 {
 			return false, nil
 		}
 		sp.mu.Unlock()
-		limit := scanLimit{records: min(room, o.MaxInFlight), from: from, upTo: math.MaxInt64}
+		limit := scanLimit{records: min(capacity, o.MaxInFlight), from: from, upTo: math.MaxInt64}
 		read := sp.read(from, limit, o, &Wanted{MaxBytes: indexReadBytes, OneBatch: true}, &sp.cursor)
 		var batches []delivery.KeyedBatch
 		if err = read.err; err == nil {
-			batches, err = read.keys(from, room)
+			batches, err = read.keys(from, capacity)
 			read.Release()
 		}
 		sp.mu.Lock()
@@ -84,8 +84,8 @@ func (sp *sharePartition) lookAhead(o *Options) (more bool, err error) {
 		if len(batches) == 0 && from >= read.start {
 			return false, nil
 		}
-		if _, room = sp.d.Unindexed(sp.lookAheadLimit(o)); room > 0 {
-			sp.d.Index(from, room, batches)
+		if _, capacity = sp.d.Unindexed(sp.lookAheadLimit(o)); capacity > 0 {
+			sp.d.Index(from, capacity, batches)
 		}
 		sp.chargeKeys()
 		readBytes += max(read.scannedBytes(), headerBytes)

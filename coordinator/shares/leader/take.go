@@ -208,9 +208,9 @@ func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options) 
 	sp.d.SetOptions(o.Options)
 	from, ok := sp.d.Next()
 	if !ok && sp.d.Ordered() {
-		var room int
-		from, room = sp.d.Unindexed(sp.lookAheadLimit(o))
-		ok = room > 0
+		var capacity int
+		from, capacity = sp.d.Unindexed(sp.lookAheadLimit(o))
+		ok = capacity > 0
 	}
 	sp.unlock(false)
 	if !ok {
