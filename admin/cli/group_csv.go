@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,6 +19,9 @@ import (
 
 // maxResetLine bounds a line of an offsets file. The longest valid one has a group of 32 KiB.
 const maxResetLine = 1 << 20
+
+// noOffsetInFile stands for NoOffsetText in the result of readResetFile. The number -1 is clamped there, as in Kafka.
+const noOffsetInFile = math.MinInt64
 
 // readResetFile reads an offsets file: lines of TOPIC,PARTITION,OFFSET, which are those of group, or of
 // GROUP,TOPIC,PARTITION,OFFSET. Both --export and kafka-consumer-groups --export write them. group is empty if several are
@@ -142,7 +146,7 @@ func (f *resetFile) add(columns, fields []string) error {
 	if err != nil || partition < 0 {
 		return fmt.Errorf("%q is not a partition", field(columnPartition))
 	}
-	offset, err := strconv.ParseInt(field(columnOffset), 10, 64)
+	offset, err := parseFileOffset(field(columnOffset))
 	if err != nil {
 		return fmt.Errorf("%q is not an offset", field(columnOffset))
 	}
@@ -151,6 +155,14 @@ func (f *resetFile) add(columns, fields []string) error {
 	}
 	f.plan[group][topicPartition{unescapeName(field(columnTopic)), int32(partition)}] = offset
 	return nil
+}
+
+func parseFileOffset(text string) (int64, error) {
+	if text == NoOffsetText {
+		return noOffsetInFile, nil
+	}
+	offset, err := strconv.ParseInt(text, 10, 64)
+	return max(offset, noOffsetInFile+1), err
 }
 
 // header returns the columns that fields name, or nil if they are not a header.
@@ -173,7 +185,7 @@ func header(fields []string) []string {
 // separatorOf detects the field separator from a file's first line: the character that makes it a header or makes it end in two numbers. A
 // space stands for any run of white space.
 func separatorOf(line string) rune {
-	isNumber := func(s string) bool { _, err := strconv.ParseInt(s, 10, 64); return err == nil }
+	isNumber := func(s string) bool { _, err := parseFileOffset(s); return err == nil }
 	for _, separator := range ",;\t " {
 		fields, err := splitFields(line, separator)
 		if err != nil || len(fields) < 3 {
@@ -249,7 +261,7 @@ type resetCSV OffsetReset
 func (r *resetCSV) WriteTable(w io.Writer) error {
 	out := csv.NewWriter(w)
 	for _, o := range r.Offsets {
-		row := []string{escapeName(o.Group), escapeName(o.Topic), strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
+		row := []string{escapeName(o.Group), escapeName(o.Topic), strconv.Itoa(int(o.Partition)), o.offsetText()}
 		if r.oneGroup {
 			row = row[1:]
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,17 +16,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// NoOffset is the new offset of a partition that is to have no committed offset. A table or a file shows it as NoOffsetText.
+const (
+	NoOffset     = -1
+	NoOffsetText = "none"
+)
+
 // ResetOffsetsOptions specifies which offsets of which groups to change, and how.
 type ResetOffsetsOptions struct {
 	Groups    []string
 	AllGroups bool     // every group of one of Types that consumes, so not those of Kafka Connect's workers; excludes Groups
 	Types     []string // with AllGroups: GroupTypes; empty: classic, consumer and streams
 	Topics    []PartitionSelection
-	AllTopics bool // all partitions that a group has committed offsets of; excludes Topics
+	AllTopics bool // all partitions of the topics that a group has offsets for; excludes Topics
 	To        ResetTo
 	Execute   bool // commit the new offsets; otherwise only plan them
 	// Planned has the new offsets, such as those of an earlier plan. It excludes Topics, AllTopics and To.
 	Planned []ResetOffset
+	// AsKafka follows kafka-consumer-groups, which never plans NoOffset: AllTopics omits the partitions without an offset, and To.Current
+	// moves them to their end.
+	AsKafka bool
 }
 
 // OffsetReset is a plan or, if it was executed, its result. Offsets are sorted by group, topic and partition.
@@ -42,16 +52,24 @@ type ResetOffset struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Before    *int64 `json:"before"` // null: nothing was committed
-	Offset    int64  `json:"offset"`
+	Before    *int64 `json:"before"`            // null: nothing was committed
+	Offset    int64  `json:"offset"`            // may be NoOffset
 	Warning   string `json:"warning,omitempty"` // why it differs from the requested offset, or which waiting records it skips
+}
+
+// offsetText returns the new offset as readResetFile reads it.
+func (o ResetOffset) offsetText() string {
+	if o.Offset == NoOffset {
+		return NoOffsetText
+	}
+	return strconv.FormatInt(o.Offset, 10)
 }
 
 // WriteTable prints one line for each partition.
 func (r *OffsetReset) WriteTable(w io.Writer) error {
 	t := NewTableWriter(w, "GROUP", "TOPIC", "PARTITION", "BEFORE", "NEW-OFFSET")
 	for _, o := range r.Offsets {
-		t.Row(o.Group, o.Topic, o.Partition, orMinus(o.Before), o.Offset)
+		t.Row(o.Group, o.Topic, o.Partition, orMinus(o.Before), o.offsetText())
 	}
 	return t.Flush()
 }
@@ -118,6 +136,8 @@ func ResetEachGroup(ctx context.Context, t Target, o ResetOffsetsOptions) ([]Gro
 	if err != nil {
 		return nil, err
 	}
+	scenario.allowsNoOffset = !o.AsKafka
+	scenario.shiftsPartly = o.AllTopics
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
@@ -195,13 +215,16 @@ func (o *ResetOffsetsOptions) plannedScenario() (resetScenario, error) {
 	}
 	for _, row := range o.Planned {
 		p := topicPartition{row.Topic, row.Partition}
-		if _, twice := s.file[row.Group][p]; twice || row.Topic == "" || row.Partition < 0 || row.Offset < 0 {
+		if _, twice := s.file[row.Group][p]; twice || row.Topic == "" || row.Partition < 0 || row.Offset < NoOffset {
 			return s, usagef("offset %d of %v is invalid, or its partition is given twice", row.Offset, p)
 		}
 		if s.file[row.Group] == nil {
 			s.file[row.Group] = map[topicPartition]int64{}
 		}
 		s.file[row.Group][p] = row.Offset
+		if row.Offset == NoOffset {
+			s.file[row.Group][p] = noOffsetInFile
+		}
 	}
 	return s, nil
 }
@@ -267,6 +290,11 @@ func (p *resetPlan) resetInactive(ctx context.Context, group, kind string) ([]Re
 	if err != nil {
 		return nil, err
 	}
+	for _, r := range fetched.Sorted() { // an unknown offset must not be reported as a missing one, which an undo would delete
+		if tp := (topicPartition{r.Topic, r.Partition}); r.Err != nil && (p.o.AllTopics || slices.Contains(wanted, tp)) {
+			return nil, fmt.Errorf("fetch the offset of %v: %w", tp, r.Err)
+		}
+	}
 	offsets, err := p.scenario.offsets(ctx, p.client, group, wanted, committed)
 	if err != nil || len(offsets) == 0 {
 		return nil, err
@@ -301,7 +329,14 @@ func (p *resetPlan) partitions(ctx context.Context, group string, committed map[
 		if len(committed) == 0 && !p.o.AllGroups {
 			return nil, fmt.Errorf("%w: the group has no committed offsets: specify --topic", ErrNothingToReset)
 		}
-		return sortedKeys(committed), nil
+		if p.o.AsKafka {
+			return sortedKeys(committed), nil
+		}
+		var topics []PartitionSelection
+		for _, topic := range topicsOf(sortedKeys(committed)) {
+			topics = append(topics, PartitionSelection{Topic: topic})
+		}
+		return partitionsOf(ctx, p.admin, topics)
 	case p.scenario.kind == resetToFile:
 		rows := p.scenario.file[group]
 		if len(rows) == 0 {
@@ -326,37 +361,59 @@ func CommitReset(ctx context.Context, t Target, group string, planned []ResetOff
 }
 
 // commitReset commits the new offsets of a group of a type. It returns the rows that the broker accepted.
+//
+// It deletes offsets first. That needs DELETE on the group, and a user without it must not get half of an undo.
 func commitReset(ctx context.Context, admin *kadm.Client, group, kind string, rows []ResetOffset) ([]ResetOffset, error) {
 	offsets := kadm.Offsets{}
+	obsolete := kadm.TopicsSet{}
+	results := map[topicPartition]error{}
 	for _, r := range rows {
-		offsets.Add(kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: r.Offset, LeaderEpoch: -1})
-	}
-	commit := admin.CommitOffsets
-	if kind == shareGroupType {
-		commit = func(ctx context.Context, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
-			return alterShareOffsets(ctx, admin, group, offsets)
+		switch {
+		case r.Offset == NoOffset && r.Before == nil:
+			results[topicPartition{r.Topic, r.Partition}] = nil
+		case r.Offset == NoOffset && kind != shareGroupType: // a share partition with the start offset -1 is uninitialized
+			obsolete.Add(r.Topic, r.Partition)
+		default:
+			offsets.Add(kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: r.Offset, LeaderEpoch: -1})
 		}
 	}
-	responses, err := commit(ctx, group, offsets)
-	if err != nil {
-		return nil, err
+	if len(obsolete) > 0 {
+		responses, err := admin.DeleteOffsets(ctx, group, obsolete)
+		if err != nil {
+			return nil, fmt.Errorf("delete offsets: %w", err)
+		}
+		for topic, partitions := range responses {
+			for partition, err := range partitions {
+				results[topicPartition{topic, partition}] = err
+			}
+		}
 	}
+	responses, commitErr := storeOffsets(ctx, admin, group, kind, offsets)
+	responses.Each(func(r kadm.OffsetResponse) { results[topicPartition{r.Topic, r.Partition}] = r.Err })
 	var done []ResetOffset
 	var errs []error
 	for _, r := range rows {
-		response, ok := responses.Lookup(r.Topic, r.Partition)
-		err := response.Err
-		if !ok {
-			err = orMissing(nil)
+		p := topicPartition{r.Topic, r.Partition}
+		switch err, found := results[p]; {
+		case found && err == nil:
+			done = append(done, r)
+		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.GroupSubscribedToTopic):
+			commitErr = errMembersJoined
+		case found || commitErr == nil:
+			errs = append(errs, fmt.Errorf("%v: %w", p, orMissing(err)))
 		}
-		if errors.Is(err, kerr.UnknownMemberID) {
-			return nil, errors.New("members joined the group during the reset")
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s:%d: %w", r.Topic, r.Partition, err))
-			continue
-		}
-		done = append(done, r)
 	}
-	return done, errors.Join(errs...)
+	return done, errors.Join(append(errs, commitErr)...)
+}
+
+var errMembersJoined = errors.New("members joined the group during the reset")
+
+func storeOffsets(ctx context.Context, admin *kadm.Client, group, kind string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
+	switch {
+	case len(offsets) == 0:
+		return nil, nil
+	case kind == shareGroupType:
+		return alterShareOffsets(ctx, admin, group, offsets)
+	}
+	return admin.CommitOffsets(ctx, group, offsets)
 }

@@ -42,6 +42,10 @@ type resetScenario struct {
 	number int64
 	time   time.Time
 	file   map[string]map[topicPartition]int64 // by group
+	// allowsNoOffset lets a partition keep or get NoOffset. Kafka's tools cannot express that.
+	allowsNoOffset bool
+	// shiftsPartly makes a shift leave out the partitions without an offset, because the user has not selected them.
+	shiftsPartly bool
 }
 
 // scenario parses the field that is set. The error is a UsageError, except if a file can't be read.
@@ -185,8 +189,14 @@ func (s *resetScenario) offset(group string, p topicPartition, l offsetBounds, c
 		if committed != nil {
 			return newOffset{offset: *committed}, nil
 		}
+		if s.allowsNoOffset {
+			return newOffset{offset: NoOffset}, nil
+		}
 		return newOffset{offset: l.end}, nil
 	case resetByShift:
+		if committed == nil && s.shiftsPartly {
+			return newOffset{NoOffset, ErrNoOffset.Error()}, nil
+		}
 		if committed == nil {
 			return newOffset{}, ErrNoOffset
 		}
@@ -197,7 +207,13 @@ func (s *resetScenario) offset(group string, p topicPartition, l offsetBounds, c
 		}
 		return newOffset{offset: l.time}, nil
 	case resetToFile:
-		return l.clamp(s.file[group][p]), nil
+		if offset := s.file[group][p]; offset != noOffsetInFile {
+			return l.clamp(offset), nil
+		}
+		if !s.allowsNoOffset {
+			return newOffset{}, fmt.Errorf("%q is not an offset: use streambus group reset-offsets for this file", NoOffsetText)
+		}
+		return newOffset{offset: NoOffset}, nil
 	}
 	return l.clamp(s.number), nil
 }

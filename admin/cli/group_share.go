@@ -177,7 +177,7 @@ func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string, s
 func alterShareOffsets(ctx context.Context, admin *kadm.Client, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
 	responses, err := admin.AlterShareGroupOffsets(ctx, group, offsets)
 	if errors.Is(err, kerr.NonEmptyGroup) {
-		return nil, errors.New("members joined the group during the reset")
+		return nil, errMembersJoined
 	}
 	out := kadm.OffsetResponses{}
 	for topic, partitions := range responses {

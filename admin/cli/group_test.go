@@ -183,7 +183,7 @@ func TestOffsetsAreResetAsKafkaDoes(t *testing.T) {
 	} {
 		reset(t, target, "g", ResetTo{Offset: "5"}, "a:0")
 		r, err := ResetOffsets(t.Context(), target, ResetOffsetsOptions{
-			Groups: []string{"g"}, Topics: []PartitionSelection{{Topic: "a"}}, To: c.to,
+			Groups: []string{"g"}, Topics: []PartitionSelection{{Topic: "a"}}, To: c.to, AsKafka: true,
 		})
 		if err != nil || len(r.Offsets) != 2 || r.Executed {
 			t.Fatalf("%+v: %+v, %v", c.to, r, err)
@@ -209,6 +209,38 @@ func TestShiftRequiresCommittedOffset(t *testing.T) {
 	})
 	if err == nil || !strings.Contains(err.Error(), "a:1: no committed offset") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestResetOfAllTopicsCoversPartitionsWithoutOffset(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(2, "a", "unread"))
+	numbered(t, target, "a", 0, 10)
+	numbered(t, target, "a", 1, 4)
+	reset(t, target, "g", ResetTo{Offset: "5"}, "a:0")
+	file := filepath.Join(t.TempDir(), "saved.csv")
+	const saved = "a,1,none\na,0,5\n"
+	if err := os.WriteFile(file, []byte(saved), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		to               ResetTo
+		asKafka, execute bool
+		want             string // empty: an error
+	}{
+		{ResetTo{Latest: true}, true, false, "a,0,10\n"},
+		{ResetTo{File: file}, true, false, ""},
+		{ResetTo{ShiftBy: "1"}, false, true, "a,0,6\na,1,none\n"},
+		{ResetTo{Latest: true}, false, true, "a,0,10\na,1,4\n"},
+		{ResetTo{File: file}, false, true, "a,0,5\na,1,none\n"},
+		{ResetTo{Current: true}, false, false, "a,0,5\na,1,none\n"},
+	} {
+		r, err := ResetOffsets(t.Context(), target, ResetOffsetsOptions{Groups: []string{"g"}, AllTopics: c.to.File == "", To: c.to, AsKafka: c.asKafka, Execute: c.execute})
+		if (err != nil) != (c.want == "") {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		if err == nil {
+			golden(t, table(t, r.CSV()), c.want)
+		}
 	}
 }
 
@@ -241,7 +273,7 @@ func TestAnExportIsReadBack(t *testing.T) {
 		csv    string
 	}{
 		{[]string{"g"}, "a,0,5\na,1,6\n"},
-		{[]string{"h", "g"}, "g,a,0,5\ng,a,1,6\nh,a,1,7\n"},
+		{[]string{"h", "g"}, "g,a,0,5\ng,a,1,6\nh,a,0,none\nh,a,1,7\n"},
 	} {
 		o := ResetOffsetsOptions{Groups: c.groups, AllTopics: true, To: ResetTo{Current: true}}
 		r, err := ResetOffsets(t.Context(), target, o)

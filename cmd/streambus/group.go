@@ -149,8 +149,8 @@ out-of-range offset is clamped, with a warning. A time after the last record sel
 zone are UTC. On a delayed topic, a time selects the first record that was not due before it.
 
 --from-file reads one line per partition, TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, as written by --export
-and by Kafka's tool. Fields can also be separated by semicolons, tabs or spaces, and a header line is optional. --export
-quotes group ids that contain control characters as $'a\x1b', which --from-file accepts.`,
+and by Kafka's tool. The offset "none" deletes one. Semicolons, tabs or spaces also separate fields, and a header line
+is optional. Group ids with control characters are quoted as $'a\x1b'.`,
 		Example: `  streambus group reset-offsets billing --topic orders --to-earliest
   streambus group reset-offsets billing --topic orders:0,3 --to-offset 1500 --execute
   streambus group reset-offsets billing --all-topics --to-datetime 2026-01-31T12:00:00.000 --execute
@@ -162,7 +162,7 @@ quotes group ids that contain control characters as $'a\x1b', which --from-file 
 	}
 	a.topicFlag(c, &topics)
 	f := c.Flags()
-	f.BoolVar(&o.AllTopics, "all-topics", false, "all partitions with a committed offset")
+	f.BoolVar(&o.AllTopics, "all-topics", false, "all topics with a committed offset")
 	f.BoolVar(&o.AllGroups, "all-groups", false, "all groups except share groups")
 	resetFlags(c, &o.To)
 	f.BoolVar(&o.Execute, "execute", false, "commit the new offsets")
@@ -199,7 +199,7 @@ func resetFlags(c *cobra.Command, to *cli.ResetTo) {
 	f := c.Flags()
 	f.BoolVar(&to.Earliest, "to-earliest", false, "reset to the earliest offset")
 	f.BoolVar(&to.Latest, "to-latest", false, "reset to the latest offset")
-	f.BoolVar(&to.Current, "to-current", false, "reset to the committed offset, or the latest if there is none")
+	f.BoolVar(&to.Current, "to-current", false, "keep the committed offset, or its absence")
 	f.StringVar(&to.Offset, "to-offset", "", "reset to this offset")
 	f.StringVar(&to.ShiftBy, "shift-by", "", "shift offsets by N; negative values move backward")
 	f.StringVar(&to.Datetime, "to-datetime", "", "reset to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, RFC 3339 or milliseconds")

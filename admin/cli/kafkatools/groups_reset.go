@@ -43,7 +43,7 @@ func (c *groupsCommand) parseReset(r *optionReader) {
 	if g.count("dry-run", "execute") == 0 {
 		c.resetWarnings = append(c.resetWarnings, "No action will be performed as the --execute option is missing.")
 	}
-	c.reset = cli.ResetOffsetsOptions{Groups: c.groups, AllGroups: c.allGroups, Types: consumerGroupTypes}
+	c.reset = cli.ResetOffsetsOptions{Groups: c.groups, AllGroups: c.allGroups, Types: consumerGroupTypes, AsKafka: true}
 	scope := r.first("from-file", "all-topics", "topic")
 	for _, other := range []string{"all-topics", "topic"} {
 		if other != scope && g.has(other) {

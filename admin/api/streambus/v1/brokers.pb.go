@@ -92,11 +92,13 @@ func (x *DrainBrokerRequest) GetPlanned() []*PartitionMove {
 }
 
 type DrainBrokerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	ForRestart    bool                   `protobuf:"varint,3,opt,name=for_restart,json=forRestart,proto3" json:"for_restart,omitempty"`
-	Moves         []*PartitionMove       `protobuf:"bytes,4,rep,name=moves,proto3" json:"moves,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Node       int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	DryRun     bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	ForRestart bool                   `protobuf:"varint,3,opt,name=for_restart,json=forRestart,proto3" json:"for_restart,omitempty"`
+	Moves      []*PartitionMove       `protobuf:"bytes,4,rep,name=moves,proto3" json:"moves,omitempty"`
+	// After a dry run with for_restart: the partitions that the node would still lead, as orders:0, because no other broker can.
+	Leads         []string `protobuf:"bytes,5,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,6 +157,13 @@ func (x *DrainBrokerResponse) GetForRestart() bool {
 func (x *DrainBrokerResponse) GetMoves() []*PartitionMove {
 	if x != nil {
 		return x.Moves
+	}
+	return nil
+}
+
+func (x *DrainBrokerResponse) GetLeads() []string {
+	if x != nil {
+		return x.Leads
 	}
 	return nil
 }
@@ -351,13 +360,14 @@ const file_streambus_v1_brokers_proto_rawDesc = "" +
 	"\vfor_restart\x18\x02 \x01(\bR\n" +
 	"forRestart\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x125\n" +
-	"\aplanned\x18\x04 \x03(\v2\x1b.streambus.v1.PartitionMoveR\aplanned\"\x96\x01\n" +
+	"\aplanned\x18\x04 \x03(\v2\x1b.streambus.v1.PartitionMoveR\aplanned\"\xac\x01\n" +
 	"\x13DrainBrokerResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1f\n" +
 	"\vfor_restart\x18\x03 \x01(\bR\n" +
 	"forRestart\x121\n" +
-	"\x05moves\x18\x04 \x03(\v2\x1b.streambus.v1.PartitionMoveR\x05moves\"\xad\x01\n" +
+	"\x05moves\x18\x04 \x03(\v2\x1b.streambus.v1.PartitionMoveR\x05moves\x12\x14\n" +
+	"\x05leads\x18\x05 \x03(\tR\x05leads\"\xad\x01\n" +
 	"\rPartitionMove\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +

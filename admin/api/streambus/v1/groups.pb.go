@@ -1304,12 +1304,12 @@ type ResetOffsetsRequest struct {
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Topics, or partitions as orders:0,3-5.
 	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// All topics with committed offsets. Cannot be combined with topics.
+	// All partitions of the topics with committed offsets. Cannot be combined with topics.
 	AllTopics bool `protobuf:"varint,3,opt,name=all_topics,json=allTopics,proto3" json:"all_topics,omitempty"`
 	// earliest, latest, current, an offset, +10 or -10 from the committed offset, a time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m.
 	To     string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
 	DryRun bool   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// The new offset of each partition, such as those of a dry run. Cannot be combined with topics, all_topics and to.
+	// The new offset of each partition, such as those of a dry run; -1 deletes one. Cannot be combined with topics, all_topics and to.
 	Offsets       []*CommitOffset `protobuf:"bytes,6,rep,name=offsets,proto3" json:"offsets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1455,7 +1455,8 @@ type ResetOffset struct {
 	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	// Not set: nothing was committed.
 	Before *int64 `protobuf:"varint,4,opt,name=before,proto3,oneof" json:"before,omitempty"`
-	Offset int64  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
+	// -1: no committed offset.
+	Offset int64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Why it differs from the requested offset.
 	Warning       *string `protobuf:"bytes,6,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
