@@ -83,7 +83,10 @@ func Drain(ctx context.Context, t Target, o DrainOptions) (*Drained, error) {
 		return nil, prefixed(fmt.Sprintf("drain node %d", o.Node), err)
 	}
 	if d.Moves = moveList(plan); o.DryRun {
-		return &d.Drained, nil
+		if o.ForRestart {
+			_, d.Leads, err = d.leadership(ctx)
+		}
+		return &d.Drained, err
 	}
 	key := drainKey
 	if o.ForRestart {
@@ -306,12 +309,14 @@ const leaderStallTimeout = 10 * time.Second
 // awaitLeaders waits until the broker leads nothing that another one could lead.
 func (d *drainer) awaitLeaders(ctx context.Context) error {
 	for reportedAt := time.Now(); ; {
-		if waits, err := d.checkLeadership(ctx); err != nil || !waits {
+		movable, immovable, err := d.leadership(ctx)
+		d.Leads = append(immovable, movable...)
+		if err != nil || len(movable) == 0 {
 			return err
 		}
 		if time.Since(reportedAt) > leaderStallTimeout && d.o.Say != nil {
 			reportedAt = time.Now()
-			d.o.Say("waiting for a follower to catch up, so that no acks=1 record is lost: " + summarizeNames(d.Leads))
+			d.o.Say("waiting for a follower to catch up, so that no acks=1 record is lost: " + summarizeNames(movable))
 		}
 		select {
 		case <-ctx.Done():
@@ -321,32 +326,34 @@ func (d *drainer) awaitLeaders(ctx context.Context) error {
 	}
 }
 
-// checkLeadership stores the broker's leader partitions in Leads. It returns true if one has an in-sync replica on a broker that is not
-// drained.
-func (d *drainer) checkLeadership(ctx context.Context) (waits bool, _ error) {
+// leadership returns the partitions that the broker leads. A movable one has an in-sync replica on a broker that is not drained.
+func (d *drainer) leadership(ctx context.Context) (movable, immovable []string, _ error) {
 	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
 	defer cancel()
 	topics, err := d.admin.ListTopicsWithInternal(ctx)
 	if err != nil {
-		return false, fmt.Errorf("list topics: %w", err)
+		return nil, nil, fmt.Errorf("list topics: %w", err)
 	}
 	drained, noLeaders, err := drainedBrokers(ctx, d.admin)
 	if err != nil {
-		return false, err
+		return nil, nil, err
 	}
 	mayLead := func(id int32) bool {
 		return id != d.Node && !slices.Contains(drained, id) && !slices.Contains(noLeaders, id)
 	}
-	d.Leads = []string{}
+	immovable = []string{}
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
-			if p.Leader == d.Node {
-				d.Leads = append(d.Leads, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
-				waits = waits || slices.ContainsFunc(p.ISR, mayLead)
+			switch name := fmt.Sprintf("%s:%d", p.Topic, p.Partition); {
+			case p.Leader != d.Node:
+			case slices.ContainsFunc(p.ISR, mayLead):
+				movable = append(movable, name)
+			default:
+				immovable = append(immovable, name)
 			}
 		}
 	}
-	return waits, nil
+	return movable, immovable, nil
 }
 
 // Undrained is the result of Undrain.

@@ -47,8 +47,10 @@ func addConsequences(ctx context.Context, client *kgo.Client, r ConfigResource, 
 	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
 	if r.kmsgType() == kmsg.ConfigResourceTypeBroker {
-		changes[i].Consequence = "This applies to the existing records of every topic without an override, and can remove them." +
-			describeInheritors(ctx, client, changes[i])
+		if i = slices.IndexFunc(changes, func(c ConfigChange) bool { return mayLowerDefault(ctx, client, c) }); i >= 0 {
+			changes[i].Consequence = "This applies to the existing records of every topic without an override, and can remove them." +
+				describeInheritors(ctx, client, changes[i])
+		}
 		return
 	}
 	before, after, err := retentionChange(ctx, client, r, changes)
@@ -67,6 +69,76 @@ func addConsequences(ctx context.Context, client *kgo.Client, r ConfigResource, 
 		sentences = append(sentences, "Compaction will remove all but the latest record of each key, and all records without a key.")
 	}
 	changes[i].Consequence = strings.Join(sentences, " ")
+}
+
+// mayLowerDefault reports whether a change of a broker config is about retention, and not known to keep all that each broker keeps now.
+func mayLowerDefault(ctx context.Context, client *kgo.Client, c ConfigChange) bool {
+	key := strings.TrimPrefix(c.Name, "log.")
+	if !slices.Contains(retentionKeys, key) {
+		return false
+	}
+	after, err := strconv.ParseInt(strings.TrimSpace(value(c.Value)), 10, 64)
+	if err != nil { // a policy, or an unset
+		return true
+	}
+	limits, err := defaultLimits(ctx, client, key)
+	return err != nil || slices.ContainsFunc(limits, func(before int64) bool { return lowersLimit(before, after) })
+}
+
+// defaultLimits returns each broker's default for retention.ms or retention.bytes.
+func defaultLimits(ctx context.Context, client *kgo.Client, key string) ([]int64, error) {
+	brokers, err := kadm.NewClient(client).ListBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var resources []ConfigResource
+	for _, id := range brokers.NodeIDs() {
+		resources = append(resources, ConfigResource{"broker", strconv.Itoa(int(id))})
+	}
+	found, err := fetchConfigs(ctx, client, resources, false)
+	if err != nil {
+		return nil, err
+	}
+	var limits []int64
+	for _, entries := range found {
+		limit, ok := defaultLimit(entries, key)
+		if !ok {
+			return nil, fmt.Errorf("a broker reports no default of %s", key)
+		}
+		limits = append(limits, limit)
+	}
+	return limits, nil
+}
+
+// limitSynonyms are the broker configs that give a limit its default, the strongest first.
+var limitSynonyms = map[string][]struct {
+	name   string
+	factor int64
+}{
+	"retention.ms":    {{"log.retention.ms", 1}, {"log.retention.minutes", 60_000}, {"log.retention.hours", 3_600_000}},
+	"retention.bytes": {{"log.retention.bytes", 1}},
+}
+
+func defaultLimit(broker []configEntry, key string) (int64, bool) {
+	for _, s := range limitSynonyms[key] {
+		if i := slices.IndexFunc(broker, func(e configEntry) bool { return e.Name == s.name && e.Value != nil }); i >= 0 {
+			n, err := strconv.ParseInt(*broker[i].Value, 10, 64)
+			return n * s.factor, err == nil
+		}
+	}
+	return 0, false
+}
+
+// lowestDefault returns the most restrictive of defaultLimits as a config's value.
+func lowestDefault(ctx context.Context, client *kgo.Client, key string) (string, error) {
+	limits, err := defaultLimits(ctx, client, key)
+	lowest := int64(-1)
+	for _, limit := range limits {
+		if lowersLimit(lowest, limit) {
+			lowest = limit
+		}
+	}
+	return strconv.FormatInt(lowest, 10), err
 }
 
 // describeInheritors names the topics that would keep fewer records with a new broker default. It returns "" if it finds none.
@@ -140,10 +212,11 @@ func retentionChange(ctx context.Context, client *kgo.Client, topic ConfigResour
 		case entries[c.Name].Source == kmsg.ConfigSourceDynamicTopicConfig:
 			synonyms := entries[c.Name].ConfigSynonyms
 			i := slices.IndexFunc(synonyms, func(s kmsg.DescribeConfigsResponseResourceConfigConfigSynonym) bool { return s.Name == "log."+c.Name })
-			if i < 0 { // brokers do not list log.retention.hours as a synonym
+			if i >= 0 {
+				configs[c.Name] = value(synonyms[i].Value)
+			} else if configs[c.Name], err = lowestDefault(ctx, client, c.Name); err != nil { // log.retention.hours is not among the synonyms
 				return before, after, fmt.Errorf("the brokers' default of %s may be lower", c.Name)
 			}
-			configs[c.Name] = value(synonyms[i].Value)
 		}
 	}
 	return before, retentionOf(configs), nil

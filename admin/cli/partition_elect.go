@@ -54,6 +54,7 @@ const (
 	lossy         = "needed, may lose records: no replica that is in sync lives"
 	notInSync     = "would fail: the preferred replica is not in sync"
 	notAlive      = "would fail: the preferred replica does not live"
+	isDrained     = "would fail: the preferred replica is on a drained node"
 	noLiveReplica = "would fail: no replica that may lead lives"
 )
 
@@ -95,9 +96,17 @@ func ElectLeaders(ctx context.Context, t Target, o ElectLeadersOptions) (Electio
 	if missing != nil {
 		return nil, prefixed("elect leaders", missing)
 	}
+	var drained []int32
+	if o.DryRun {
+		replicas, leaders, err := drainedBrokers(ctx, admin)
+		if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) { // an election needs no DESCRIBE_CONFIGS, so neither does its preview
+			return nil, fmt.Errorf("preview elections: %w", err)
+		}
+		drained = append(replicas, leaders...)
+	}
 	list := make(Elections, 0, len(partitions))
 	for _, p := range partitions {
-		list = append(list, o.plan(p, details[p.topic].Partitions[p.partition]))
+		list = append(list, o.plan(p, details[p.topic].Partitions[p.partition], drained))
 	}
 	if o.DryRun && o.Type == uncleanElection {
 		if err := list.preview(ctx, t); err != nil {
@@ -179,7 +188,7 @@ func (l Elections) awaitElectedLeaders(ctx context.Context, admin *kadm.Client) 
 }
 
 // plan predicts the result of an election. The rules are those of Kafka's controller; preview corrects them for StreamBus.
-func (o *ElectLeadersOptions) plan(p topicPartition, d kadm.PartitionDetail) Election {
+func (o *ElectLeadersOptions) plan(p topicPartition, d kadm.PartitionDetail, drained []int32) Election {
 	e := Election{Topic: p.topic, Partition: p.partition, Leader: d.Leader, Preferred: -1, Next: d.Leader, Result: notNeeded}
 	var alive, inSync []int32
 	for _, r := range d.Replicas {
@@ -195,6 +204,8 @@ func (o *ElectLeadersOptions) plan(p topicPartition, d kadm.PartitionDetail) Ele
 	}
 	switch {
 	case d.Leader >= 0 && (o.Type == uncleanElection || d.Leader == e.Preferred):
+	case d.Leader >= 0 && slices.Contains(drained, e.Preferred):
+		e.Result = isDrained
 	case slices.Contains(inSync, e.Preferred):
 		e.Next, e.Result = e.Preferred, needed
 	case d.Leader >= 0 && slices.Contains(alive, e.Preferred):

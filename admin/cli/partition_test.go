@@ -114,7 +114,7 @@ func TestElectionIsNeededForNonPreferredLeader(t *testing.T) {
 		{"unclean", -1, []int32{2}, replicas, -1, noLiveReplica},
 	} {
 		o := ElectLeadersOptions{Type: c.kind}
-		e := o.plan(topicPartition{"a", 0}, kadm.PartitionDetail{Leader: c.leader, Replicas: replicas, ISR: c.isr, OfflineReplicas: c.offline})
+		e := o.plan(topicPartition{"a", 0}, kadm.PartitionDetail{Leader: c.leader, Replicas: replicas, ISR: c.isr, OfflineReplicas: c.offline}, nil)
 		if e.Result != c.want || e.Preferred != 2 || e.Next != c.next {
 			t.Errorf("%+v: got %+v", c, e)
 		}
