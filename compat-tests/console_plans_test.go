@@ -70,7 +70,7 @@ var consoleChanges = []consoleChange{
 	{route: "/topics/{topic}/delete", page: "/topics/NAME/delete", action: "/topics/NAME/delete", fields: "before=end",
 		state: "/v1/topics/NAME", text: `"start":3`, count: 1, stale: []string{appendRecord}, survives: true, onTopic: true},
 	{route: "/topics/{topic}/partitions", page: "/topics/NAME/partitions", action: "/topics/NAME/partitions", fields: "count=3",
-		state: "/v1/topics/NAME", text: `"partition":`, count: 3, stale: []string{`PATCH /v1/topics/NAME {"partitions":2}`}, onTopic: true},
+		state: "/v1/topics/NAME", text: `"partition":`, count: 3, stale: []string{`PATCH /v1/topics/NAME {"partitions":2}`, `see /v1/topics/NAME "partition":1`}, onTopic: true},
 	{route: "/configs", page: "/topics/NAME/configs", action: "/configs", fields: "key=retention.ms&value=5400000",
 		state: "/v1/configs/topic/NAME", text: "5400000", count: 1, stale: []string{`PATCH /v1/configs/topic/NAME {"set":{"retention.ms":"-1"}}`}, onTopic: true},
 	{route: "/group:reset", setup: []string{commitOffset0}, page: "/group?name=NAME", action: "/group:reset", fields: "topics=NAME&to=shift&shift=1",
@@ -93,7 +93,7 @@ var consoleChanges = []consoleChange{
 	{route: "/access/quotas", page: "/access/quotas", action: "/access/quotas", fields: "user=NAME&quota=producer_byte_rate&value=5000",
 		state: "/v1/quotas?user=NAME", text: "5000", count: 1, stale: []string{`PATCH /v1/quotas {"user":"NAME","set":{"producer_byte_rate":7000}}`}},
 	{route: "/access/users", page: "/access/users", action: "/access/users", fields: "user=NAME&password=secret",
-		state: "/v1/users", text: `"NAME"`, count: 2, stale: []string{`PUT /v1/users/NAME {"password":"p","mechanisms":["SCRAM-SHA-256"]}`}, survives: true},
+		state: "/v1/users", text: `"NAME"`, count: 2, stale: []string{`PUT /v1/users/NAME {"password":"p","mechanisms":["SCRAM-SHA-256"]}`}, final: true},
 	{route: "/access/users/remove", setup: []string{`PUT /v1/users/NAME {"password":"p","mechanisms":["SCRAM-SHA-256"]}`},
 		page: "/access/users/remove?user=NAME", action: "/access/users/remove", state: "/v1/users", text: `"NAME"`, stale: []string{`PUT /v1/users/NAME {"password":"p"}`}},
 	{route: "/diagnostics/log", setup: []string{`PATCH /v1/configs/broker-logger/2 {"set":{"root":"INFO"}}`},
@@ -192,6 +192,11 @@ func (c *planCluster) step(t *testing.T, step string) {
 	case "await":
 		for _, b := range c.nodes {
 			eventually(t, "health shows the drain", func() bool { return strings.Contains(callAsAdmin(t, b, "GET /v1/health"), `"drain":"`+rest) })
+		}
+	case "see":
+		path, text, _ := strings.Cut(rest, " ")
+		for _, b := range c.nodes {
+			eventually(t, path+" has "+text, func() bool { return strings.Contains(callAsAdmin(t, b, "GET "+path), text) })
 		}
 	case "begin":
 		leaveOpen(t, c.node(1), rest, rest+"-copy")

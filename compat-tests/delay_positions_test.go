@@ -67,7 +67,7 @@ func TestEveryPositionOnADelayedTopic(t *testing.T) {
 
 		{false, p.reset, "--to-earliest", dueLongAgo},
 		{false, p.reset, "--to-latest", firstWaiting},
-		{false, p.reset, "--to-current", firstWaiting},
+		{false, p.resetExisting, "--topic jobs --to-current", dueLongAgo},
 		{false, p.reset, "--to-datetime $TIME", dueRecently}, // docs/recovery.md, after the restore of a deleted topic
 		{false, p.reset, "--to-datetime $SOON", firstWaiting},
 		{false, p.reset, "--to-datetime 2200-01-01T00:00:00Z", firstWaiting},

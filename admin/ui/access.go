@@ -8,6 +8,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/security"
 )
 
 // access starts a page about ACLs, users or quotas.
@@ -111,6 +112,10 @@ func aclCells(a cli.ACL) []cell {
 	}
 }
 
+func describeACL(a cli.ACL) string {
+	return "ACL " + strings.Join([]string{a.Permission, a.Operation, "on", sourceName(a.ResourceType), exactName(a.ResourceName), "for", exactName(a.Principal)}, " ")
+}
+
 func aclTable(list ...cli.ACL) *table {
 	t := &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host")}
 	for _, a := range list {
@@ -129,6 +134,9 @@ func (v *visit) aclFromForm() (*v1.AddACLsRequest, error) {
 	case "group":
 		request.Groups = names
 	case "cluster":
+		if !slices.Contains([]string{"", "*", security.TheCluster}, names[0]) || request.Pattern == "prefixed" {
+			return nil, invalid("the cluster has no name or prefix: clear them, or select another resource type")
+		}
 		request.Cluster, request.Pattern = true, ""
 	case "transactional id":
 		request.TransactionalIds = names
@@ -174,6 +182,7 @@ func addACL(v *visit) (*plan, error) {
 	p := &plan{
 		button: "Add ACL", additive: a.Permission == "ALLOW", denied: !v.allowed().withCluster("ALTER"), editor: &part{Heading: "Edit", Folded: true, Form: v.aclForm()},
 		apply: v.calling(v1.AccessServiceAddACLsProcedure, r), next: buildURL("/access", "principal", a.Principal), depends: dependencies{},
+		done: describeACL(a) + " added",
 	}
 	if p.denied {
 		return p, nil
@@ -214,7 +223,7 @@ func removeACL(v *visit) (*plan, error) {
 	v.Command = aclCommand("remove", a)
 	p := &plan{
 		button: "Remove 1 ACL", denied: !v.allowed().withCluster("ALTER"), depends: dependencies{}.on("the ACL", a),
-		apply: v.calling(v1.AccessServiceRemoveACLsProcedure, request), next: "/access",
+		apply: v.calling(v1.AccessServiceRemoveACLsProcedure, request), next: "/access", done: describeACL(a) + " removed",
 	}
 	return p, v.previewSoleACL(p, a, true)
 }

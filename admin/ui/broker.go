@@ -59,7 +59,7 @@ func broker(v *visit) error {
 	}
 	v.add("").Stats = stats
 	v.add("").Findings = findingsOf(onNode(c.health.Findings, id))
-	v.include(logDirectories(n.health), charts, certificates(n.health), restart)
+	v.include(remainingLeaders(v, n.health), logDirectories(n.health), charts, certificates(n.health), restart)
 	v.refreshAll()
 	if n.health.Broker && !n.health.Fenced && may.withCluster("DESCRIBE_CONFIGS") {
 		v.Action = link{"View configs", buildURL("/configs", "kind", "broker", "name", name)}

@@ -44,7 +44,7 @@ func brokers(v *visit) error {
 		if canElect(v) {
 			elect.Form = &form{To: "/brokers:elect", Post: true, Button: "Elect preferred leaders…"}
 		} else {
-			elect.addLine("faint", link{"An election is possible once the preferred replicas are running and in sync.", ""})
+			elect.addLine("faint", link{"An election is possible once the preferred replicas are running and in sync, on nodes that are not drained.", ""})
 		}
 	}
 	if q := c.description.GetQuorum(); q != nil {
@@ -99,7 +99,7 @@ func electLeaders(v *visit) (*plan, error) {
 	}
 	v.errors(response.Errors)
 	preview := v.add("")
-	preview.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "No leader can move: each preferred replica already leads, or is not in sync."}
+	preview.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "No leader can move: each preferred replica already leads, is not in sync, or is on a drained node."}
 	var moving, topics []string
 	previewed := map[string]bool{} // more partitions become electable while a broker catches up
 	for name := range strings.FieldsSeq(v.pinned.Get("partitions")) {
@@ -131,7 +131,8 @@ func electLeaders(v *visit) (*plan, error) {
 		return nil, err
 	}
 	button := "Elect leaders for " + plural(len(moving), "partition")
-	return &plan{button: button, pinned: url.Values{"partitions": {pinned.String()}}, depends: depends, next: "/brokers", apply: func(ctx context.Context) error {
+	done := "Preferred leaders elected for " + plural(len(moving), "partition") + " (" + firstNames(moving) + ")"
+	return &plan{button: button, pinned: url.Values{"partitions": {pinned.String()}}, depends: depends, next: "/brokers", done: done, apply: func(ctx context.Context) error {
 		for chunk := range slices.Chunk(moving, maxRequestRows) {
 			if err := v.calling(v1.TopicServiceElectLeadersProcedure, &v1.ElectLeadersRequest{Partitions: chunk, Type: request.Type})(ctx); err != nil {
 				return err

@@ -136,6 +136,8 @@ func (n nodeView) state() cell {
 	case drain == "":
 	case drain == "leaders" && n.health.Leaders == 0, n.health.Replicas == 0:
 		c.Note = drain + " drained"
+	case drain == "leaders": // some may never move; the node's page names them
+		c.Note = "drained, but leads " + grouped(int64(n.health.Leaders))
 	default:
 		c.Note = "draining " + drain
 	}

@@ -118,6 +118,14 @@ func aboutConfig(c *v1.ConfigValue) string {
 // sourceName converts DYNAMIC_TOPIC_CONFIG to "dynamic topic config".
 func sourceName(source string) string { return strings.ToLower(strings.ReplaceAll(source, "_", " ")) }
 
+// resolveDuration converts a value such as 3d for a config in milliseconds. It returns any other unchanged.
+func resolveDuration(key, value string) string {
+	if d, err := timetext.ParseDuration(value); err == nil && d > 0 && d%time.Millisecond == 0 && strings.HasSuffix(key, ".ms") {
+		return strconv.FormatInt(d.Milliseconds(), 10)
+	}
+	return value
+}
+
 // alterConfig plans to set or unset a config.
 func alterConfig(v *visit) (*plan, error) {
 	kind, name, key, value := v.get("kind"), v.exact("name"), v.get("key"), v.get("value")
@@ -128,9 +136,11 @@ func alterConfig(v *visit) (*plan, error) {
 	if name == "" {
 		v.Title = "Change the cluster-wide " + key
 	}
-	if d, err := timetext.ParseDuration(value); err == nil && d > 0 && d%time.Millisecond == 0 && strings.HasSuffix(key, ".ms") {
-		value = strconv.FormatInt(d.Milliseconds(), 10)
+	if v.get("unset") != "" && value != "" {
+		v.add("").Form = configForm(kind, name, key, value)
+		return nil, invalid("either enter a value, or select Reset to default")
 	}
+	value = resolveDuration(key, value)
 	request := &v1.AlterConfigsRequest{Kind: kind, Name: name}
 	words := []string{"config", "set", kind, positional(name), positional(key + "=" + value)}
 	if v.get("unset") != "" {
@@ -187,5 +197,26 @@ func alterConfig(v *visit) (*plan, error) {
 		path += segment(name)
 	}
 	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", path, request, "kind", "name")
-	return &plan{button: "Apply change", depends: depends, apply: v.calling(v1.ConfigServiceAlterConfigsProcedure, request), next: next}, nil
+	return &plan{
+		button: "Apply change", depends: depends, apply: v.calling(v1.ConfigServiceAlterConfigsProcedure, request), next: next, done: describeConfigChange(request, response),
+	}, nil
+}
+
+// describeConfigChange takes the value from the response, which omits a sensitive one.
+func describeConfigChange(request *v1.AlterConfigsRequest, response *v1.AlterConfigsResponse) string {
+	resource := request.Kind + " " + exactName(request.Name)
+	if request.Name == "" {
+		resource = "the cluster"
+	}
+	var changes []string
+	for _, c := range response.Changes {
+		effect := "changed"
+		if request.Set == nil {
+			effect = "reset to its default"
+		} else if c.Value != nil {
+			effect = "set to " + shortened(*c.Value, shortValue)
+		}
+		changes = append(changes, c.Name+" of "+resource+" "+effect)
+	}
+	return strings.Join(changes, ", ")
 }

@@ -22,6 +22,23 @@ func offerDrain(v *visit, n *v1.NodeHealth) {
 	}
 }
 
+// remainingLeaders explains why a node that is drained of leaders still has some. It returns nil if they are about to move.
+func remainingLeaders(v *visit, n *v1.NodeHealth) *part {
+	if n.GetDrain() != "leaders" || n.Leaders == 0 {
+		return nil
+	}
+	response, _ := invokeWithTimeout[*v1.DrainBrokerResponse](v, v1.BrokerServiceDrainBrokerProcedure, &v1.DrainBrokerRequest{Node: n.Id, ForRestart: true, DryRun: true})
+	return immovableLeaders(response.GetLeads())
+}
+
+func immovableLeaders(partitions []string) *part {
+	if len(partitions) == 0 {
+		return nil
+	}
+	return &part{Banner: &banner{warn, plural(len(partitions), "leader") + " cannot move", "No other in-sync replica is on a node that is not drained: " +
+		firstNames(partitions) + ". Add replicas, or these partitions may be offline while this node is stopped."}}
+}
+
 // drainBroker plans to move the leaders or replicas off a broker.
 func drainBroker(v *visit) (*plan, error) {
 	id, err := beginBroker(v)
@@ -51,6 +68,7 @@ func drainBroker(v *visit) (*plan, error) {
 	})
 	if request.ForRestart {
 		v.add("").addLine("", link{"Leadership will move to other in-sync replicas. No data is copied. The broker stays drained, also across restarts, until you undrain it.", ""})
+		v.include(immovableLeaders(response.Leads))
 	} else {
 		v.include(reassignmentPlan(response.Moves))
 	}
@@ -58,6 +76,7 @@ func drainBroker(v *visit) (*plan, error) {
 	v.Curl = v.shell.curlJSON("POST", "/v1/nodes/"+name+"/drain", request, "planned")
 	p := &plan{
 		button: "Drain " + move, pinned: url.Values{}, depends: dependencies{}, apply: v.calling(v1.BrokerServiceDrainBrokerProcedure, request), next: brokerPage(id),
+		done: "Drain of the " + move + " of broker " + name + " started",
 	}
 	var topics []string
 	for i, m := range response.Moves {
@@ -114,6 +133,6 @@ func undrainBroker(v *visit) (*plan, error) {
 	v.Summary = []stat{{"Drained of", orDash(drain)}}
 	return &plan{
 		editor: v.undrainForm(id, drain), depends: drainState(drain),
-		apply: v.calling(v1.BrokerServiceUndrainBrokerProcedure, &v1.UndrainBrokerRequest{Node: id}), next: brokerPage(id),
+		apply: v.calling(v1.BrokerServiceUndrainBrokerProcedure, &v1.UndrainBrokerRequest{Node: id}), next: brokerPage(id), done: fmt.Sprintf("Broker %d undrained", id),
 	}, nil
 }

@@ -159,6 +159,6 @@ func deleteOffsets(v *visit) (*plan, error) {
 	v.Curl = v.shell.curlJSON("POST", "/v1/groups"+segment(name)+"/offsets:delete", request, "group")
 	return &plan{
 		button: "Delete " + plural(len(offsets.Rows), "offset"), denied: !may.withGroup(name, "DELETE") || !may.with(topic, "READ"), depends: depends,
-		apply: v.calling(v1.GroupServiceDeleteOffsetsProcedure, request), next: groupPage(name),
+		apply: v.calling(v1.GroupServiceDeleteOffsetsProcedure, request), next: groupPage(name), done: "Offsets of topic " + topic + " deleted",
 	}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // resetForm offers the topics and partitions of a group, which may be nil.
@@ -37,60 +38,96 @@ func resetGroup(v *visit) (*plan, error) {
 	name := v.exact("name")
 	v.Title = "Reset offsets of group " + exactName(name)
 	v.Parent = link{name, groupPage(name)}
-	offsets, err := v.resolveReset(name)
+	changes, err := v.resolveReset(name)
 	if err != nil {
+		v.Command = ""
 		found, _ := v.describeGroups([]string{name}, "") // the first error is the one to show
 		v.add("").Form = v.resetForm(name, found[name])
 		return nil, err
 	}
-	v.add("").Table = resetTable("Current offset#", offsets)
-	if len(offsets) == 0 {
+	preview := v.add("")
+	preview.Table = resetTable("Current offset#", changes.rows)
+	if len(changes.rows) == 0 {
 		return nil, nil
 	}
-	var topics []string
-	var targets []*v1.CommitOffset
-	for _, o := range offsets {
-		topics = append(topics, o.Topic)
-		targets = append(targets, &v1.CommitOffset{Topic: o.Topic, Partition: o.Partition, Offset: o.Offset})
-	}
-	described, depends, err := v.lookUpTopics(slices.Compact(topics)...)
-	if err != nil {
-		return nil, err
-	}
-	for _, before := range v.r.Form["topicID"] {
-		if topic, id, _ := strings.Cut(before, " "); described[topic] != nil && described[topic].Id != id {
-			return nil, invalid("topic %s was recreated after the reset, so the previous offsets belong to other records", topic)
-		}
-	}
-	for _, o := range offsets {
+	depends := dependencies{}
+	for _, o := range changes.rows {
 		depends.on("the group's offsets", o.Topic, o.Partition, o.Before).on("the available offsets", o.Offset)
 	}
+	targets := changes.targets()
 	if len(targets) <= pageSize {
 		v.Curl = v.shell.curlJSON("POST", "/v1/groups"+segment(name)+"/offsets:reset", &v1.ResetOffsetsRequest{Offsets: targets})
 	}
 	return &plan{
-		button: "Reset " + plural(len(offsets), "offset"), pinned: url.Values{"offsets": formatOffsets(targets)}, depends: depends, next: groupPage(name),
+		button: "Reset " + plural(len(targets), "offset"), denied: !v.explainReset(name, changes, preview),
+		pinned: url.Values{"offsets": changes.format()}, depends: depends, next: groupPage(name),
 		apply: func(ctx context.Context) error {
 			committed, err := v.resetOffsets(ctx, name, targets, false)
-			v.reportReset(name, committed, len(targets), described)
+			v.reportReset(name, offsetChanges{committed, changes.topicIDs}, len(targets))
 			return err
 		},
 	}, nil
 }
 
-// resolveReset makes the dry run of the pinned offsets, or else of the form.
-func (v *visit) resolveReset(group string) ([]*v1.ResetOffset, error) {
-	absolute := v.r.Form["offsets"]
-	if v.pinned != nil {
-		absolute = v.pinned["offsets"]
+// explainReset adds what the table of a preview does not show. It reports whether the user is authorized.
+func (v *visit) explainReset(group string, c offsetChanges, preview *part) bool {
+	deletes := slices.ContainsFunc(c.rows, func(o *v1.ResetOffset) bool { return o.Before != nil && o.Offset == cli.NoOffset })
+	creates := slices.ContainsFunc(c.rows, func(o *v1.ResetOffset) bool { return o.Before == nil && o.Offset != cli.NoOffset })
+	if deletes {
+		preview.addLine("", link{"Where a partition has no offset, consumers start as those of a new group do.", ""})
 	}
-	if absolute != nil {
-		targets, err := parseOffsets(absolute)
-		if err != nil {
-			return nil, err
+	found, _ := invoke[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: []string{group}, View: string(cli.GroupState)})
+	if len(found.GetGroups()) == 0 { // the reset creates it, and the API reports no operations for it
+		return true
+	}
+	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{group}, Topics: c.topics()})
+	switch {
+	case found.Groups[0].Type == "share":
+		preview.addLine("caution", link{"The acknowledgements and delivery counts of these partitions will be discarded. An undo restores only the start offsets.", ""})
+	case may.withGroup(group, "DELETE"):
+	case deletes:
+		preview.addLine("caution", link{"Deleting an offset requires DELETE permission on the group.", ""})
+		return false
+	case creates:
+		preview.addLine("caution", link{"Some partitions get their first offset, so undoing this reset requires DELETE permission on the group, which you lack.", ""})
+	}
+	return may.withGroup(group, "READ") && !slices.ContainsFunc(c.topics(), func(topic string) bool { return !may.with(topic, "READ") })
+}
+
+// resolveReset makes the dry run of the pinned offsets, of an undo, or else of the form.
+func (v *visit) resolveReset(group string) (c offsetChanges, err error) {
+	var wanted offsetChanges
+	switch {
+	case v.pinned != nil:
+		wanted, err = parseOffsetChanges(v.pinned["offsets"])
+	case v.r.Form.Has("offsets") || v.r.Form.Has("plan"):
+		v.Title = "Restore offsets of group " + exactName(group)
+		wanted, err = v.earlierReset()
+		v.Command = v.restoreCommand(group, wanted)
+		for _, o := range wanted.rows {
+			o.Offset = previousOffset(o)
 		}
-		return v.resetOffsets(v.r.Context(), group, targets, true)
+	default:
+		c.rows, err = v.resolveResetForm(group)
 	}
+	if err == nil && wanted.rows != nil {
+		c.rows, err = v.resetOffsets(v.r.Context(), group, wanted.targets(), true)
+	}
+	if err != nil {
+		return c, err
+	}
+	described, _, err := v.lookUpTopics(c.topics()...)
+	c.topicIDs = map[string]string{}
+	for name, t := range described {
+		if id, known := wanted.topicIDs[name]; known && id != t.Id {
+			return c, invalid("topic %s was recreated, so these offsets belong to other records", name)
+		}
+		c.topicIDs[name] = t.Id
+	}
+	return c, err
+}
+
+func (v *visit) resolveResetForm(group string) ([]*v1.ResetOffset, error) {
 	to, at, err := v.position("to", "earliest", "latest", "current")
 	if err != nil {
 		return nil, err
@@ -127,78 +164,33 @@ func (v *visit) resetOffsets(ctx context.Context, group string, targets []*v1.Co
 	return offsets, nil
 }
 
-// reportReset shows the previous offsets, and offers to restore them.
-func (v *visit) reportReset(group string, committed []*v1.ResetOffset, planned int, topics map[string]*v1.TopicDescription) {
-	if len(committed) == 0 {
-		return
-	}
-	result := v.add("")
-	result.Banner = &banner{good, "Done", plural(planned, "offset") + " reset."}
-	if len(committed) < planned {
-		result.Banner = &banner{bad, "Incomplete", fraction(len(committed), planned) + " offsets reset."}
-	}
-	result.Table = resetTable("Previous offset#", committed)
-	var previous []*v1.CommitOffset
-	for _, o := range committed {
-		if o.Before != nil {
-			previous = append(previous, &v1.CommitOffset{Topic: o.Topic, Partition: o.Partition, Offset: *o.Before})
-		}
-	}
-	undo := &part{}
-	if n := len(committed) - len(previous); n > 0 {
-		undo.addLine("faint", link{plural(n, "partition") + " had no offset to restore.", ""})
-	}
-	if len(previous) > 0 {
-		fields := hidden("offsets", formatOffsets(previous)...)
-		for name, t := range topics {
-			fields = append(fields, hidden("topicID", name+" "+t.Id)...)
-		}
-		undo.Form = namedForm("/group:reset", group, "Restore previous offsets…", fields...)
-	}
-	v.outcome.Report = undo
-}
-
 func resetTable(before string, offsets []*v1.ResetOffset) *table {
 	t := &table{Head: head("Topic", "Partition#", before, "New offset#", "Effect", "Note"), Empty: "No offsets to reset."}
 	for _, o := range offsets {
-		effect := ""
+		previous := previousOffset(o)
+		var effect string
 		switch {
-		case o.Before == nil:
-		case o.Offset > *o.Before:
-			effect = "skip " + grouped(o.Offset-*o.Before)
-		case o.Offset < *o.Before:
-			effect = "rewind " + grouped(*o.Before-o.Offset)
-		default:
+		case o.Offset == previous:
 			effect = "unchanged"
+		case previous == cli.NoOffset:
+			effect = "first offset"
+		case o.Offset == cli.NoOffset:
+			effect = "delete"
+		case o.Offset > previous:
+			effect = "skip " + grouped(o.Offset-previous)
+		default:
+			effect = "rewind " + grouped(previous-o.Offset)
 		}
-		t.addRow(text(o.Topic), number(o.Partition), optional(o.Before), number(o.Offset), text(effect), text(o.GetWarning()))
+		t.addRow(text(o.Topic), number(o.Partition), offsetCell(previous), offsetCell(o.Offset), orDash(effect), text(o.GetWarning()))
 	}
 	return t
 }
 
-// formatOffsets returns values such as "orders 0:15 1:20", each within the limit of a field.
-func formatOffsets(offsets []*v1.CommitOffset) (list []string) {
-	for i, o := range offsets {
-		if i%pageSize == 0 || o.Topic != offsets[i-1].Topic {
-			list = append(list, o.Topic)
-		}
-		list[len(list)-1] += fmt.Sprintf(" %d:%d", o.Partition, o.Offset)
+func offsetCell(offset int64) cell {
+	if offset == cli.NoOffset {
+		return numeric(cli.NoOffsetText)
 	}
-	return list
-}
-
-func parseOffsets(list []string) (offsets []*v1.CommitOffset, err error) {
-	for _, value := range list {
-		topic, rest, _ := strings.Cut(value, " ")
-		for text := range strings.SplitSeq(rest, " ") {
-			p, err := parseRecordPosition(text)
-			if err != nil {
-				return nil, err
-			}
-			offsets = append(offsets, &v1.CommitOffset{Topic: topic, Partition: p.partition, Offset: p.offset})
-		}
-	}
-	return offsets, nil
+	return number(offset)
 }
 
 // resetArgs returns the arguments of the equivalent command, which has a flag for each kind of reset.

@@ -190,7 +190,9 @@ func deleteGroup(v *visit) (*plan, error) {
 		preview.Table.addRow(text(p.Topic), number(p.Partition), optional(p.Committed), optional(p.Lag))
 		depends.on("the group's offsets", p.Topic, p.Partition, p.Committed)
 	}
-	return &plan{button: "Delete group", depends: depends, apply: v.calling(v1.GroupServiceDeleteGroupsProcedure, request), next: "/groups"}, nil
+	return &plan{
+		button: "Delete group", depends: depends, apply: v.calling(v1.GroupServiceDeleteGroupsProcedure, request), next: "/groups", done: "Group " + exactName(name) + " deleted",
+	}, nil
 }
 
 func groupPage(group string) string { return buildURL("/group", "name", group) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
@@ -80,7 +81,7 @@ func setLogLevel(v *visit) (*plan, error) {
 			nodes = append(nodes, r.Name)
 		}
 	}
-	p := &plan{editor: editor, next: "/diagnostics/log"}
+	p := &plan{editor: editor, next: "/diagnostics/log", done: "Log level of node " + strings.Join(nodes, ", ") + " set to " + v.get("level")}
 	p.apply = func(ctx context.Context) error {
 		for _, node := range nodes {
 			request := &v1.AlterConfigsRequest{Kind: nodeLoggers, Name: node, Set: map[string]string{"root": v.get("level")}}

@@ -16,6 +16,7 @@ type page struct {
 	User    string // empty if no authentication was required
 	Bare    bool   // without the menu
 	Errors  []string
+	Done    string // names the change that has led to this page
 	Outage  *line  // names the brokers that are not serving
 	Parent  link   // the breadcrumb
 	Action  link   // the primary action
@@ -114,6 +115,9 @@ type form struct {
 	Button string
 	Danger bool // the action is destructive
 	Below  bool // fields and button are below the table
+	// Confirms is set if the form applies a preview. If that was a POST, to which a browser cannot go back, Back replaces it in the history.
+	Confirms bool
+	Back     string
 }
 
 // field is an input. Its kind is text if it has none.

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -28,6 +29,8 @@ import (
 //  4. It runs the planner with the pinned values, and applies the plan if its dependencies are unchanged. Otherwise it shows a new preview,
 //     as it does if the ledger cannot tell whether the plan has been applied.
 //
+// An edit of the previewed form withdraws the confirmation (forms.js), and the page after it names the change (plan_result.go).
+//
 // Kafka's requests are not conditional, so a change by another client between the two halves of step 4 goes unnoticed.
 // Tickets are not signed: editing one achieves nothing that its user could not do with the API.
 
@@ -54,6 +57,7 @@ type plan struct {
 	// apply makes the change. Its context outlives the browser's connection.
 	apply func(context.Context) error
 	next  string // the page that shows the effect; apply may replace it with visit.outcome
+	done  string // names the change there, as in "Topic orders created"; apply may replace it too
 }
 
 // dependencies has a digest of each state that a plan relies on, by a name that the user understands.
@@ -82,9 +86,11 @@ func digest(values ...any) string {
 
 // outcome is what the ledger keeps of a plan that was applied or interrupted.
 type outcome struct {
-	Next   string            `json:",omitempty"`
-	Report *part             `json:",omitempty"` // shown in place of a redirect to Next
-	Replay *replayCheckpoint `json:",omitempty"` // set until a replay is complete
+	Next    string            `json:",omitempty"`
+	Done    string            `json:",omitempty"`
+	Offsets []string          `json:",omitempty"` // of a reset, if they do not fit into Next
+	Report  *part             `json:",omitempty"` // shown in place of a redirect to Next
+	Replay  *replayCheckpoint `json:",omitempty"` // set until a replay is complete
 }
 
 // confirmation is the state of a request that applies a plan.
@@ -126,6 +132,10 @@ func (v *visit) offer(p *plan) error {
 		}
 		f := v.ticketForm(t, p.button)
 		f.Danger = !p.additive
+		f.Confirms = true
+		if v.r.Method == http.MethodPost {
+			f.Back = cmp.Or(p.next, v.Parent.To)
+		}
 		v.add("").Form = f
 	}
 	return nil
@@ -237,6 +247,7 @@ func (v *visit) apply(p *plan) error {
 	defer cancel()
 	v.Errors = nil
 	v.outcome.Next = p.next
+	v.outcome.Done = p.done
 	err := p.apply(ctx)
 	switch {
 	case v.outdated:
@@ -244,10 +255,11 @@ func (v *visit) apply(p *plan) error {
 	case v.outcome.Replay != nil:
 		v.saveOutcome(plans.Open)
 	case err == nil && len(v.Errors) == 0:
-		v.saveOutcome(plans.Applied)
 		if v.outcome.Report == nil {
+			v.announceResult()
 			v.redirectTo = v.outcome.Next
 		}
+		v.saveOutcome(plans.Applied)
 	default: // a part of it may have been applied
 		v.saveOutcome(plans.Unknown)
 		v.include(p.editor)

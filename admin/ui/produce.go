@@ -61,7 +61,6 @@ func (v *visit) produceEditor(heading string, t *v1.TopicDescription, given url.
 		{Name: "into", Label: "Partition", Kind: "choice", Value: given.Get("into"), Choices: partitions}, key, value,
 		{Name: "headers", Label: "Headers (one per line)", Kind: "area", Value: given.Get("headers"), Hint: "name: value"},
 		{Name: "null", Label: "Null value (tombstone)", Kind: "check", Value: "true", Checked: given.Get("null") != ""},
-		{Name: "tombstone", Kind: "hidden", Value: given.Get("tombstone")},
 	})
 	for _, of := range []string{"key", "value", "headers"} {
 		f.Fields = append(f.Fields, field{Name: "escaped", Label: "Escapes in " + of, Kind: "check", Value: of, Checked: slices.Contains(given["escaped"], of)})
@@ -130,7 +129,9 @@ func produce(v *visit) (*plan, error) {
 		request := &v1.ProduceRequest{Topic: name, Records: []*v1.Record{record}}
 		response, err := invokeContext[*v1.ProduceResponse](ctx, v, v1.RecordServiceProduceProcedure, request)
 		if err == nil { // the call fails if all of its records do
-			v.outcome.Next = recordPage(name, response.Records[0].Partition, response.Records[0].Offset)
+			written := response.Records[0]
+			v.outcome.Next = recordPage(name, written.Partition, written.Offset)
+			v.outcome.Done = fmt.Sprintf("Record produced to partition %d of topic %s", written.Partition, name)
 		}
 		return err
 	}}, nil

@@ -79,7 +79,6 @@ func recordFields(r *v1.Record) url.Values {
 	set("value", string(r.Value), escapeBytes(r.Value, ""), false)
 	if r.Value == nil {
 		fields.Set("null", "true")
-		fields.Set("tombstone", "true")
 	}
 	var plain, escaped strings.Builder
 	for _, h := range r.Headers {
@@ -131,8 +130,8 @@ func recordToWrite(posted url.Values) (*v1.Record, error) {
 	}
 	if posted.Get("null") == "" {
 		record.Value, valueErr = parseBytes(form("value"))
-	} else if posted.Get("tombstone") != "" && posted.Get("value") != "" { // the user has not ticked the box, and may have overlooked it
-		valueErr = invalid("the original is a tombstone: clear either the value or Null value")
+	} else if posted.Get("value") != "" {
+		valueErr = invalid("a tombstone has no value: clear either the value or Null value")
 	}
 	record.Headers, headersErr = parseHeaders(form("headers"))
 	if into := strings.TrimSpace(posted.Get("into")); into != "" && into != byKey {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -35,10 +36,15 @@ func callRegistry[T any](ctx context.Context, registry http.Handler, method, pat
 	return result, code.With("%v", err)
 }
 
-// callingRegistry returns the apply function of a plan that is a single call of the registry.
-func (v *visit) callingRegistry(method, path string, body any) func(context.Context) error {
-	return func(ctx context.Context) error {
+// withRegistryCall makes a plan apply a single call of the registry. It fails if the registry would reject that call.
+func (v *visit) withRegistryCall(p *plan, method, path string, body any) (*plan, error) {
+	p.apply = func(ctx context.Context) error {
 		_, err := callRegistry[any](ctx, v.Registry, method, path, body)
 		return err
 	}
+	err := p.apply(plans.WithDryRun(v.r.Context()))
+	if p.denied = denied(err); err != nil && !p.denied {
+		return nil, err
+	}
+	return p, nil
 }

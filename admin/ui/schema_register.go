@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
@@ -123,7 +124,21 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (*plan, error)
 	if err != nil {
 		return nil, err
 	}
+	may := subjectRights(v, cmp.Or(latest.Subject, subject))
+	var planned schemaVersion
+	var rejection error
+	if may("WRITE") {
+		planned, rejection = callRegistry[schemaVersion](plans.WithDryRun(ctx), v.Registry, http.MethodPost, versionsPath(subject), schema)
+	}
+	if verdict.Compatible && rejection != nil && !denied(rejection) {
+		return nil, rejection
+	}
 	result := v.add("")
+	if planned.Version > 0 && planned.Version <= latest.Version {
+		result.Banner = &banner{warn, "Already registered", fmt.Sprintf("This is version %d of %s. Registering it again would change nothing, and version %d would remain the latest.",
+			planned.Version, subject, latest.Version)}
+		return nil, nil
+	}
 	result.Banner = &banner{good, "Compatible", "Checked against " + subject + " at level " + compatibility(ctx, v.Registry, subject).Text + "."}
 	if latest.Version == 0 {
 		result.Banner = &banner{good, "Valid", "This will be the first version of " + subject + "."}
@@ -143,13 +158,13 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (*plan, error)
 		v.Command, v.Curl = v.shell.schemaFooter("check", subject, path, schema)
 		return nil, nil
 	}
-	may := subjectRights(v, cmp.Or(latest.Subject, subject))
 	v.Command, v.Curl = v.shell.schemaFooter("register", subject, versionsPath(subject), schema)
 	return &plan{
-		button: "Register schema", additive: true, denied: !may("WRITE"), depends: dependencies{}.on("the latest version", latest.Version, latest.Text),
+		button: "Register schema", additive: true, denied: !may("WRITE") || rejection != nil, depends: dependencies{}.on("the latest version", latest.Version, latest.Text),
 		apply: func(ctx context.Context) error {
 			registered, err := callRegistry[schemaVersion](ctx, v.Registry, http.MethodPost, versionsPath(subject), schema)
 			v.outcome.Next = subjectPage(subject, fmt.Sprint(registered.Version))
+			v.outcome.Done = fmt.Sprintf("Version %d of %s registered", registered.Version, subject)
 			return err
 		},
 	}, nil

@@ -90,15 +90,20 @@ func configureSchema(v *visit) (*plan, error) {
 		effect = "All settings of the subject will be removed, so that the inherited ones apply."
 	}
 	current := compatibility(v.r.Context(), v.Registry, subject)
+	p, err := v.withRegistryCall(&plan{
+		button: "Apply change", depends: dependencies{}.on("the current level", current.Text), next: subjectPage(subject, ""),
+		done: "Compatibility of " + cmp.Or(subject, "the registry") + " set to " + level,
+	}, method, configPath(subject), body)
+	if err != nil {
+		return nil, err
+	}
 	preview := v.add("")
 	preview.addLine("", link{effect, ""})
 	preview.Table = &table{Head: head("Subject", "Current level", "New level")}
 	preview.Table.addRow(text(cmp.Or(subject, "All without a level of their own")), current, text(level))
 	v.Command = v.shell.schemaCommand(append([]string{"config", flag}, when(subject != "", positional(subject))...)...)
 	v.Curl = v.shell.registryCurl(method, configPath(subject), body)
-	return &plan{
-		button: "Apply change", depends: dependencies{}.on("the current level", current.Text), apply: v.callingRegistry(method, configPath(subject), body), next: subjectPage(subject, ""),
-	}, nil
+	return p, nil
 }
 
 // deleteSchema plans the soft deletion of a version or a subject.
@@ -129,17 +134,21 @@ func deleteSchema(v *visit) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	next := "/schemas"
+	if len(deleted) < len(versions) {
+		next = subjectPage(subject, "")
+	}
+	p, err := v.withRegistryCall(&plan{
+		button: "Delete " + plural(len(deleted), "version"), depends: dependencies{}.on("the subject's versions", deleted, newest.Text), next: next,
+		done: fmt.Sprintf("%s (%s) of %s deleted", plural(len(deleted), "version"), shortened(ids(deleted), shortValue), subject),
+	}, http.MethodDelete, path, nil)
+	if err != nil {
+		return nil, err
+	}
 	preview := v.add("")
 	preview.addLine("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", subject, ids(deleted)), ""})
 	preview.addLine("faint", link{"Consumers can still read existing records. Producers that look up these versions will fail, unless they register them again.", ""})
 	v.Command = v.shell.schemaCommand(words...)
 	v.Curl = v.shell.registryCurl(http.MethodDelete, path, nil)
-	next := "/schemas"
-	if len(deleted) < len(versions) {
-		next = subjectPage(subject, "")
-	}
-	return &plan{
-		button: "Delete " + plural(len(deleted), "version"), depends: dependencies{}.on("the subject's versions", deleted, newest.Text),
-		apply: v.callingRegistry(http.MethodDelete, path, nil), next: next,
-	}, nil
+	return p, nil
 }

@@ -39,6 +39,9 @@ func (s *schemaVersion) lines() []string {
 func versionsPath(subject string) string { return client.Path("subjects", subject, "versions") }
 
 func subjectPage(subject, version string) string {
+	if subject == "" {
+		return "/schemas"
+	}
 	return buildURL("/schema", "subject", subject, "version", version)
 }
 

@@ -141,6 +141,7 @@ func addPartitions(v *visit) (*plan, error) {
 	return &plan{
 		button: "Add partitions", depends: depends.on("the partition count", response.PartitionsBefore),
 		apply: v.calling(v1.TopicServiceAlterTopicProcedure, request), next: topicPage(name, "/partitions"),
+		done: fmt.Sprintf("Topic %s grown from %d to %d partitions", name, response.PartitionsBefore, count),
 	}, nil
 }
 

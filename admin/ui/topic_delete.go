@@ -63,6 +63,7 @@ func deleteRecords(v *visit) (*plan, error) {
 	return &plan{
 		button: "Delete " + plural(int(total), "record"), denied: !v.allowed(name).with(name, "DELETE"),
 		pinned: url.Values{"offsets": offsets}, depends: dependencies{}.onTopic(name, t.Id), next: topicPage(name, ""),
+		done: fmt.Sprintf("Up to %s deleted from %s of topic %s", plural(int(total), "record"), plural(len(partitions), "partition"), name),
 		apply: func(ctx context.Context) error {
 			response, err := invokeContext[*v1.DeleteRecordsResponse](ctx, v, v1.RecordServiceDeleteRecordsProcedure, request)
 			if err == nil {

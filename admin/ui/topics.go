@@ -191,7 +191,7 @@ func topicForm(posted url.Values) *form {
 		{Name: "topic", Label: "Name", Class: "grow", Value: posted.Get("topic"), Required: true},
 		{Name: "partitions", Label: "Partitions", Kind: "number", Value: posted.Get("partitions"), Hint: "Broker default"},
 		{Name: "replicas", Label: "Replication factor", Kind: "number", Value: posted.Get("replicas"), Hint: "Broker default"},
-		{Name: "configs", Label: "Configs (one per line)", Kind: "area", Value: posted.Get("configs"), Hint: "e.g. retention.ms=86400000"},
+		{Name: "configs", Label: "Configs (one per line)", Kind: "area", Value: posted.Get("configs"), Hint: "e.g. retention.ms=3d"},
 	}}
 }
 
@@ -210,7 +210,7 @@ func createTopic(v *visit) (*plan, error) {
 	v.previewTopic(request, created)
 	return &plan{
 		button: "Create topic", additive: true, depends: dependencies{}.on("the broker defaults", created.Partitions, created.ReplicationFactor),
-		apply: v.calling(v1.TopicServiceCreateTopicProcedure, request), next: topicPage(request.Topic, ""),
+		apply: v.calling(v1.TopicServiceCreateTopicProcedure, request), next: topicPage(request.Topic, ""), done: "Topic " + request.Topic + " created",
 	}, nil
 }
 
@@ -234,7 +234,11 @@ func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
 		if !ok {
 			return nil, invalid("configs: %.60q is not name=value", text)
 		}
-		request.Configs[strings.TrimSpace(name)] = strings.TrimSpace(value)
+		name = strings.TrimSpace(name)
+		if _, twice := request.Configs[name]; twice {
+			return nil, invalid("configs: %.60q is given twice", name)
+		}
+		request.Configs[name] = resolveDuration(name, strings.TrimSpace(value))
 	}
 	return request, nil
 }
@@ -305,7 +309,8 @@ func deleteTopics(v *visit) (*plan, error) {
 	}
 	v.Command = command(words...)
 	v.Curl = v.shell.curlDelete("/v1/topics"+segment(response.Deleted[0]), "topics", response.Deleted[1:])
-	return &plan{button: "Delete " + plural(len(request.Topics), "topic"), depends: depends, next: "/topics", apply: func(ctx context.Context) error {
+	done := plural(len(request.Topics), "topic") + " (" + firstNames(request.Topics) + ") deleted"
+	return &plan{button: "Delete " + plural(len(request.Topics), "topic"), depends: depends, next: "/topics", done: done, apply: func(ctx context.Context) error {
 		response, err := invokeContext[*v1.DeleteTopicsResponse](ctx, v, v1.TopicServiceDeleteTopicsProcedure, request)
 		if err == nil {
 			v.errors(response.Errors)

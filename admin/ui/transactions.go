@@ -97,7 +97,7 @@ func terminate(v *visit) (*plan, error) {
 	may := v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: request.TransactionalIds})
 	return &plan{
 		button: "Abort transaction", denied: !may.withTransaction(id, "WRITE"), depends: dependencies{}.on("the open transaction", t.ProducerId, t.ProducerEpoch, t.Start),
-		apply: v.calling(v1.TransactionServiceTerminateTransactionsProcedure, request), next: "/transactions",
+		apply: v.calling(v1.TransactionServiceTerminateTransactionsProcedure, request), next: "/transactions", done: "Transaction " + exactName(id) + " aborted",
 	}, nil
 }
 
@@ -161,5 +161,6 @@ func abortHanging(v *visit) (*plan, error) {
 	return &plan{
 		button: "Abort transaction", denied: !v.allowed().abortsHanging(), depends: depends.on("the open transaction", producer.ProducerId, producer.LastSequence),
 		apply: v.calling(v1.TransactionServiceAbortTransactionProcedure, request), next: "/transactions/hanging",
+		done: fmt.Sprintf("Transaction from offset %d of %s:%d aborted", offset, request.Topic, partition),
 	}, nil
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-//go:embed page.html console.css console.js replay.js favicon.svg
+//go:embed page.html console.css console.js forms.js replay.js favicon.svg
 var files embed.FS
 
 var pageTemplate = template.Must(template.ParseFS(files, "page.html"))
@@ -78,7 +78,7 @@ func New(o Options) http.Handler {
 	for pattern, v := range views {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.serve(v, w, r) })
 	}
-	for _, name := range []string{"console.css", "console.js", "replay.js", "favicon.svg"} {
+	for _, name := range []string{"console.css", "console.js", "forms.js", "replay.js", "favicon.svg"} {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
 			setHeaders(w)
 			w.Header().Set("Cache-Control", "no-cache")
@@ -135,6 +135,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 		v.principal = user.Principal.String()
 		v.shell = newShell(r, v.User, &c.Options)
 		if err = parseForm(r); err == nil {
+			v.showResult()
 			err = show(v)
 			if !isSessionPath(v.Path) {
 				v.Outage = outageNotice(v.InactiveNodes(), v.Parts, v.Errors)

@@ -5,9 +5,11 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/rpc"
 )
 
 // users lists the users with SCRAM credentials.
@@ -30,14 +32,15 @@ func users(v *visit) error {
 		list.Table.Rows = append(list.Table.Rows, []cell{{Text: exactName(u.User), To: buildURL("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
 	}
 	if changes {
-		v.add("Create a user or change a password").Form = v.passwordForm("")
+		v.add("Create a user or change a password").Form = v.passwordForm("", false)
 	}
 	return nil
 }
 
-func (v *visit) passwordForm(user string) *form {
+func (v *visit) passwordForm(user string, replace bool) *form {
 	return v.withTicket(&form{To: "/access/users", Post: true, Button: "Set password", Fields: []field{
 		{Name: "user", Label: "User", Value: user, Required: true}, {Name: "password", Label: "Password", Kind: "password", Required: true},
+		{Name: "replace", Label: "Replace an existing password", Kind: "check", Value: "true", Checked: replace},
 	}}, nil)
 }
 
@@ -45,7 +48,31 @@ func (v *visit) passwordForm(user string) *form {
 func setPassword(v *visit) (*plan, error) {
 	v.access("Users")
 	request := &v1.SetPasswordRequest{User: v.get("user"), Password: v.r.PostForm.Get("password")}
-	return &plan{editor: &part{Form: v.passwordForm(request.User)}, apply: v.calling(v1.AccessServiceSetPasswordProcedure, request), next: "/access/users"}, nil
+	replace := v.get("replace") != ""
+	editor := &part{Form: v.passwordForm(request.User, replace)}
+	if err := v.checkUserExistence(request.User, replace); err != nil {
+		v.include(editor)
+		return nil, err
+	}
+	done := "User " + exactName(request.User) + " created"
+	if replace {
+		done = "Password of user " + exactName(request.User) + " replaced"
+	}
+	return &plan{editor: editor, apply: v.calling(v1.AccessServiceSetPasswordProcedure, request), next: "/access/users", done: done}, nil
+}
+
+// checkUserExistence keeps a new user from locking out an existing one, and a mistyped name from becoming a user.
+func (v *visit) checkUserExistence(user string, expected bool) error {
+	found, err := invoke[*v1.ListUsersResponse](v, v1.AccessServiceListUsersProcedure, &v1.ListUsersRequest{Users: []string{user}})
+	switch exists := len(found.GetUsers()) > 0; {
+	case err != nil && rpc.DetailOf(rpc.Error(err)).Name != "RESOURCE_NOT_FOUND":
+		return err
+	case exists && !expected:
+		return invalid("user %s already exists: choose another name, or select Replace an existing password", exactName(user))
+	case !exists && expected:
+		return invalid("user %s does not exist: correct the name, or clear Replace an existing password", exactName(user))
+	}
+	return nil
 }
 
 // removeUser plans to delete a user's SCRAM credentials.
@@ -69,7 +96,7 @@ func removeUser(v *visit) (*plan, error) {
 	}
 	return &plan{
 		button: "Remove " + exactName(user), denied: !v.allowed().withCluster("ALTER"), depends: dependencies{}.on("the user's credentials", response.Users),
-		apply: v.calling(v1.AccessServiceRemoveUsersProcedure, request), next: "/access/users",
+		apply: v.calling(v1.AccessServiceRemoveUsersProcedure, request), next: "/access/users", done: "User " + exactName(user) + " removed",
 	}, nil
 }
 
@@ -164,9 +191,11 @@ func setQuota(v *visit) (*plan, error) {
 		return nil, err
 	}
 	preview := v.add("")
+	var entities []string
 	for _, entity := range [][2]string{{"User", "user"}, {"Client ID", "client"}, {"IP address", "ip"}} {
 		if name := v.get(entity[1]); name != "" {
 			preview.Stats = append(preview.Stats, stat{entity[0], text(name)})
+			entities = append(entities, entity[1]+" "+exactName(name))
 		}
 	}
 	preview.Table = &table{Head: head("Quota", "Current value#", "New value#"), Empty: "No changes."}
@@ -181,9 +210,19 @@ func setQuota(v *visit) (*plan, error) {
 	for _, c := range response.Changes {
 		preview.Table.Rows = append(preview.Table.Rows, []cell{text(c.Name), quotaCell(c.Before), quotaCell(c.Value)})
 	}
+	done := "set to " + value
+	if value == "" {
+		done = "removed"
+		if !slices.ContainsFunc(response.Changes, func(c *v1.QuotaChange) bool { return c.Before != nil }) {
+			preview.addLine("", link{"There is no such quota to remove.", ""})
+			v.add("").Form = v.quotaForm()
+			return nil, nil
+		}
+	}
 	v.Command, v.Curl = command(words...), v.shell.curlJSON("PATCH", "/v1/quotas", request)
 	return &plan{
 		button: "Apply change", depends: dependencies{}.on("the current value", response.Changes),
 		apply: v.calling(v1.AccessServiceAlterQuotasProcedure, request), next: "/access/quotas",
+		done: "Quota " + quota + " of " + strings.Join(entities, " and ") + " " + done,
 	}, nil
 }

@@ -39,6 +39,7 @@ var views = map[string]view{
 	"GET /groups":        groups,
 	"GET /group":         group,
 	"GET /group/waiting": groupWaiting,
+	"GET /group/reset":   resetResult,
 	"POST /group:reset":  change(resetGroup),
 	"POST /group:delete": change(deleteGroup),
 

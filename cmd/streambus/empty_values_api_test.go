@@ -175,7 +175,7 @@ func TestEmptyValuesSelectNothingInTheConsole(t *testing.T) {
 			ticket, _, _ := strings.Cut(rest, `"`)
 			return c.send("POST "+path, "application/x-www-form-urlencoded", "ticket="+ticket)
 		}
-		if status, page := post(valid); status != http.StatusSeeOther && !strings.Contains(page, "1 offset reset") {
+		if status, page := post(valid); status != http.StatusSeeOther {
 			t.Errorf("%s: status %d: %s", form, status, page)
 		}
 		want := c.state()

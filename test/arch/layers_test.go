@@ -66,6 +66,7 @@ var lines = map[string]int{
 
 	"test/bench":              9,
 	"admin/internal/delivery": 1,
+	"admin/internal/plans":    1,
 	"internal/schema":         1,
 	"security/mskiam":         1,
 

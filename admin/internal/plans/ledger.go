@@ -113,8 +113,11 @@ func (l *Ledger) execute(operation string, request Entry) Entry {
 	if e == nil || e.User != request.User {
 		return Entry{}
 	}
-	if operation == opClaim {
+	switch operation {
+	case opClaim:
 		return e.claim(request.Digest)
+	case opRead:
+		return Entry{State: e.State, Result: e.Result}
 	}
 	if e.State != Claimed || e.Epoch != request.Epoch {
 		return Entry{}

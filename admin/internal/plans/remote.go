@@ -19,6 +19,7 @@ const (
 	opRenew  = "renew"
 	opClaim  = "claim"
 	opUpdate = "update"
+	opRead   = "read"
 
 	nodeTimeout     = 5 * time.Second
 	maxMessageBytes = 2 * maxResultBytes
@@ -28,6 +29,9 @@ const (
 func (l *Ledger) Claim(id, user, digest string) Entry {
 	return l.call(opClaim, Entry{ID: id, User: user, Digest: digest})
 }
+
+// Read returns the state and the result of a user's plan, without claiming it.
+func (l *Ledger) Read(id, user string) Entry { return l.call(opRead, Entry{ID: id, User: user}) }
 
 // Hold renews a claim until release is called, however long a step of its plan takes.
 func (l *Ledger) Hold(claim Entry) (release func()) {

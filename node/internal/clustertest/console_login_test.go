@@ -84,7 +84,7 @@ func TestConsoleSessionIsValidOnAllNodesUntilPasswordChanges(t *testing.T) {
 			}
 		}
 		old := nodes[2].Quorum().Image().ScramCredential("admin", security.ScramSHA512).StoredKey.Reveal()
-		b.visit(one+"/access/users", "user", "admin", "password", "another-secret")
+		b.visit(one+"/access/users", "user", "admin", "password", "another-secret", "replace", "true")
 		await(t, "another password", nodes[1:], func(img *controller.Image) bool {
 			c := img.ScramCredential("admin", security.ScramSHA512)
 			return c != nil && c.StoredKey.Reveal() != old

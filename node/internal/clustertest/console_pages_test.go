@@ -124,7 +124,8 @@ func TestConsoleShowsAndChangesAccess(t *testing.T) {
 			pairs = append(pairs, name, values.Get(name))
 		}
 		status, response = u.confirm("/access/remove", pairs...)
-		if u.expectPage(status, response, 200, "User:bob"); strings.Contains(response, "User:alice") {
+		u.expectPage(status, response, 200, "User:bob", "for User:alice removed")
+		if response := u.must("GET /access", ""); strings.Contains(response, "User:alice") {
 			t.Errorf("alice's ACL is still there: %s", response)
 		}
 

@@ -129,7 +129,7 @@ func TestConsoleResetsToPreviewedOffsetsAndRestores(t *testing.T) {
 		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":1`)
 		u.confirm("/group:reset", submitted(result)...)
 		status, result = u.post("/group:reset", fieldsOf(preview)...) // the offsets are those of the preview again
-		u.expectPage(status, result, 200, "Already applied", "Restore previous offsets")
+		u.expectPage(status, result, 200, "Already applied", "/group/reset?")
 		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":2`)
 		for _, c := range [][3]string{
 			{"time", "946641600000", "1999-12-31 12:00:00 UTC"}, {"shift", "9223372036854775807", "skip 2"},

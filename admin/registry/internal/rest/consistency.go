@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/registry/internal/state"
 )
 
@@ -65,6 +66,12 @@ type change struct {
 
 // commit applies a change, and audits it unless it was redundant or denied.
 func (c *call) commit(decide func(state.View) (change, error)) (any, error) {
+	if plans.IsDryRun(c.request.Context()) {
+		return current(func(_ *call, v state.View) (any, error) {
+			planned, err := decide(v)
+			return planned.body, err
+		})(c)
+	}
 	ctx, cancel := context.WithTimeout(c.request.Context(), requestTimeout)
 	defer cancel()
 	update := c.o.Store.Update
