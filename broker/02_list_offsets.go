@@ -15,7 +15,8 @@ package broker
 //     CLUSTER_ACTION (kafkaproto.TagBacklog).
 //   - In a topic with delivery.delay.ms, the latest offset is that of the first record that is not due yet
 //     (partition/delay.go). A timestamp is a due time, and selects no offset past that one.
-//   - Lookups of the latest offset can also count or list waiting records (delay.go), and report kafkaproto.TagPackingSaving.
+//   - Lookups of the latest offset can also count or list waiting records (delay.go), list blocked keys (key_queues.go), and report
+//     kafkaproto.TagPackingSaving.
 //
 // Limitations:
 //   - Version 0 returns up to max_num_offsets offsets, newest first. Kafka returns segment base offsets, but StreamBus
@@ -67,6 +68,7 @@ type offsetListing struct {
 	duplicates       map[partitionKey]bool // true for partitions that the request lists more than once
 	listedDuplicates map[partitionKey]bool // duplicates that are already in the response
 	backoffRanges    int                   // in the response so far
+	keyQueues        int                   // likewise
 	lookups          *objstore.Transfers   // nil until one may wait for the object store
 	deadline         time.Time             // of all such lookups
 	lookupDeadline   time.Time             // of kafkaproto.TagBacklog
@@ -175,6 +177,7 @@ func (l *offsetListing) response(part *partition.Partition, p *kmsg.ListOffsetsR
 			l.addUnread(part, p, &out)
 			l.addWaiting(part, p, &out)
 			l.addBackoffs(part, p, &out)
+			l.addKeyQueues(part, p, &out)
 			if kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagPackingSaving) {
 				received, saved := part.TopicSaving()
 				kafkaproto.PackingSaving{Broker: l.s.nodeID, ReceivedBytes: received, SavedBytes: saved}.SetIn(&out.UnknownTags)

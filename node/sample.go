@@ -39,6 +39,7 @@ func (n *Node) lagSampler() *lag.Sampler {
 	return lag.New(lag.Options{
 		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Config: n.o.Config, Image: n.quorum.Image, Partition: n.manager.Partition,
 		Coordinator: n.groups.Submit, Shares: n.groups.state.Ask, MemoryBytes: int64(n.settings.budget.memory) / diagnosisShare,
+		KeyQueues: n.groups.deliveries.KeyQueues,
 		Ask: func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error) {
 			if req.Key() != int16(kmsg.ListOffsets) { // the other node may first take a sample, which must not queue behind such requests
 				return n.peers.Do(ctx, node, interbroker.HealthLane, req)

@@ -113,7 +113,7 @@ func timeRange(ctx context.Context, client *kgo.Client, o ConsumeOptions, ends m
 			available[topicPartition{o.Topic, p}] = struct{}{}
 		}
 	}
-	queryWaiting(ctx, client, "", available, func(struct{}, int64, *WaitingRecords) { times = nil })
+	queryWaiting(ctx, client, available, func(struct{}, int64, *WaitingRecords) { times = nil })
 	return times
 }
 

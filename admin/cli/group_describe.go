@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/extension/keyqueues"
 	"github.com/streambus/streambus/internal/health/diagnosis"
 )
 
@@ -35,7 +36,7 @@ type DescribeGroupsOptions struct {
 	// with a committed offset or a member are listed.
 	CountOffsets bool
 
-	diagnosed bool // the caller already has the diagnoses
+	diagnosed bool // the caller already has the diagnoses, and needs only the lag
 }
 
 // GroupDescription is one group. Fields that the view does not need are nil.
@@ -55,6 +56,8 @@ type GroupDescription struct {
 	UncountedPartitions int `json:"uncountedPartitions,omitempty"`
 	// Diagnosis says whether and why the group is behind. Only the view of offsets has it, without CountOffsets.
 	Diagnosis *diagnosis.Diagnosis `json:"diagnosis,omitempty"`
+	// KeyOrder is set in the same view, for a share group that is ordered by key.
+	KeyOrder *KeyOrder `json:"keyOrder,omitempty"`
 
 	view            GroupView
 	assignmentEpoch *int32
@@ -106,7 +109,8 @@ type GroupPartition struct {
 	ClientID  string `json:"clientId,omitempty"`
 	Error     string `json:"error,omitempty"`
 
-	Backoff *WaitingRecords `json:"backoff,omitempty"` // of a share group with a redelivery backoff
+	Backoff   *WaitingRecords `json:"backoff,omitempty"`   // of a share group with a redelivery backoff
+	LookAhead keyqueues.State `json:"lookAhead,omitempty"` // of a share group that is ordered by key
 
 	leaderEpoch *int32
 }
@@ -128,6 +132,7 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		return nil, err
 	}
 	defer done()
+	callerCtx := ctx
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	names, listErr := o.Groups, error(nil)
@@ -162,12 +167,14 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		if !o.CountOffsets {
 			countUnread(ctx, client, list)
 			clearWaitingLag(ctx, client, list)
-			addBackoffs(ctx, client, list)
 		}
 		diagnosing.Wait()
 		for i := range list {
 			list[i].Diagnosis = diagnoses[list[i].Group].Diagnosis
 			list[i].UncountedPartitions = list[i].uncounted()
+		}
+		if !o.CountOffsets && !o.diagnosed {
+			err = errors.Join(err, addShareStates(callerCtx, client, t.timeout(), list))
 		}
 	}
 	return list, err

@@ -24,6 +24,9 @@ func (d *GroupDescription) writeTable(w io.Writer) error {
 	if err := d.writeOffsets(w); err != nil {
 		return err
 	}
+	if err := d.KeyOrder.writeTable(w); err != nil {
+		return err
+	}
 	return d.writeDiagnosis(w)
 }
 

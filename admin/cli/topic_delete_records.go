@@ -166,7 +166,7 @@ func (d *DeletedRecords) countWaiting(ctx context.Context, client *kgo.Client) {
 	for i, p := range d.Partitions {
 		rows[topicPartition{d.Topic, p.Partition}] = &d.Partitions[i]
 	}
-	queryWaiting(ctx, client, "", rows, func(p *DeletedPartition, due int64, w *WaitingRecords) {
+	queryWaiting(ctx, client, rows, func(p *DeletedPartition, due int64, w *WaitingRecords) {
 		p.Waiting = max(due+w.Records-max(due, p.Start), 0)
 	})
 }

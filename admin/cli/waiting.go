@@ -26,23 +26,30 @@ func (w *WaitingRecords) cells() []any {
 	return []any{w.Records, orDash(w.NextDue)}
 }
 
-// queryWaiting requests the records that wait for their delivery delay or, with a group, for that share group's backoff. found also gets
-// the end offset. It is not called for partitions where the feature is off.
-func queryWaiting[T any](ctx context.Context, client *kgo.Client, group string, of map[topicPartition]T, found func(T, int64, *WaitingRecords)) {
+// queryWaiting requests the records that wait for their delivery delay. found also gets the end offset. It is not called for partitions
+// without a delay.
+func queryWaiting[T any](ctx context.Context, client *kgo.Client, of map[topicPartition]T, found func(T, int64, *WaitingRecords)) {
 	queryLeaders(ctx, client, of, func(_ T, p *kmsg.ListOffsetsRequestTopicPartition) {
 		p.Timestamp = -1
-		p.UnknownTags.Set(kafkaproto.TagWaiting, []byte(group))
+		p.UnknownTags.Set(kafkaproto.TagWaiting, nil)
 	}, func(row T, p *kmsg.ListOffsetsResponseTopicPartition) {
-		w, ok := kafkaproto.WaitingIn(&p.UnknownTags)
-		if !ok {
-			return
+		if waiting := waitingIn(p); waiting != nil {
+			found(row, p.Offset, waiting)
 		}
-		waiting := &WaitingRecords{Records: w.Records, AtLimit: w.AtLimit}
-		if w.Records > 0 {
-			waiting.NextDue = formatDue(int64(w.NextDue))
-		}
-		found(row, p.Offset, waiting)
 	})
+}
+
+// waitingIn returns nil if the delay or the backoff is off.
+func waitingIn(p *kmsg.ListOffsetsResponseTopicPartition) *WaitingRecords {
+	w, ok := kafkaproto.WaitingIn(&p.UnknownTags)
+	if !ok {
+		return nil
+	}
+	waiting := &WaitingRecords{Records: w.Records, AtLimit: w.AtLimit}
+	if w.Records > 0 {
+		waiting.NextDue = formatDue(int64(w.NextDue))
+	}
+	return waiting
 }
 
 func (d *TopicDescription) delayed() bool {
@@ -62,26 +69,10 @@ func addDelayed(ctx context.Context, client *kgo.Client, list TopicDescriptions)
 			}
 		}
 	}
-	queryWaiting(ctx, client, "", rows, func(p *PartitionDescription, end int64, w *WaitingRecords) {
+	queryWaiting(ctx, client, rows, func(p *PartitionDescription, end int64, w *WaitingRecords) {
 		p.End = &end
 		p.Waiting = w
 	})
-}
-
-// addBackoffs adds the records of share groups that wait for their redelivery.
-func addBackoffs(ctx context.Context, client *kgo.Client, list GroupDescriptions) {
-	for _, d := range list {
-		if d.Type != shareGroupType {
-			continue
-		}
-		rows := map[topicPartition]*GroupPartition{}
-		for i, p := range d.Partitions {
-			if p.LogEnd != nil { // else the leader has just failed to respond
-				rows[topicPartition{p.Topic, p.Partition}] = &d.Partitions[i]
-			}
-		}
-		queryWaiting(ctx, client, d.Group, rows, func(p *GroupPartition, _ int64, w *WaitingRecords) { p.Backoff = w })
-	}
 }
 
 // includeWaiting extends the ends of delayed partitions by their waiting records, where an explicit offset lies past the end.
@@ -92,7 +83,7 @@ func includeWaiting(ctx context.Context, client *kgo.Client, ends map[topicParti
 			past[p] = p
 		}
 	}
-	queryWaiting(ctx, client, "", past, func(p topicPartition, end int64, w *WaitingRecords) {
+	queryWaiting(ctx, client, past, func(p topicPartition, end int64, w *WaitingRecords) {
 		ends[p] = offsetBounds{start: ends[p].start, end: end + w.Records, waiting: w.Records}
 	})
 }
@@ -110,7 +101,7 @@ func allowWaitingStart(ctx context.Context, client *kgo.Client, o ConsumeOptions
 			past[topicPartition{o.Topic, p}] = end
 		}
 	}
-	queryWaiting(ctx, client, "", past, func(moved kadm.ListedOffset, due int64, w *WaitingRecords) {
+	queryWaiting(ctx, client, past, func(moved kadm.ListedOffset, due int64, w *WaitingRecords) {
 		if moved.Offset <= due+w.Records {
 			ends[moved.Partition] = moved
 		}
@@ -128,7 +119,7 @@ func clearWaitingLag(ctx context.Context, client *kgo.Client, list GroupDescript
 				ahead[topicPartition{p.Topic, p.Partition}] = &d.Partitions[j]
 			}
 		}
-		queryWaiting(ctx, client, "", ahead, func(p *GroupPartition, due int64, w *WaitingRecords) {
+		queryWaiting(ctx, client, ahead, func(p *GroupPartition, due int64, w *WaitingRecords) {
 			*p.Lag = min(0, due+w.Records-*p.Committed)
 		})
 		if len(ahead) > 0 {

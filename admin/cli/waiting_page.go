@@ -165,10 +165,14 @@ func (page *WaitingPage) WriteTable(w io.Writer) error {
 }
 
 func (w *WaitingRecord) cell(preview *string, encoding Encoding) string {
-	switch {
-	case w.Unread:
+	if w.Unread {
 		return "?"
-	case preview == nil:
+	}
+	return previewCell(preview, encoding)
+}
+
+func previewCell(preview *string, encoding Encoding) string {
+	if preview == nil {
 		return "-"
 	}
 	text := *preview

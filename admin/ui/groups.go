@@ -111,7 +111,7 @@ func group(v *visit) error {
 		}
 		v.include(history)
 	}
-	v.include(backoffSummary(g))
+	v.include(keyQueuesPart(g.KeyOrder), backoffSummary(g))
 	members := v.add("Members")
 	members.Table = &table{Head: head("Client ID", "Host", "Member ID", "Assignment"), Empty: "The group has no members."}
 	for _, member := range g.Members[:min(len(g.Members), pageSize)] {

@@ -9,7 +9,7 @@
 // late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
 //
 // The subpackages have the messages of features: aclexplain, backoffpage, clientlist, consistency, electionpreview, handover, icebergstatus,
-// keyrefresh and losses.
+// keyqueues, keyrefresh and losses.
 package extension
 
 import (

@@ -408,6 +408,18 @@ func TestBackPrintsTheEffectiveValueOfARemovedConfig(t *testing.T) {
 	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1))
 }
 
+func TestBackNamesAnOrderedGroup(t *testing.T) {
+	t.Parallel()
+	c, _ := startSwitched(startSource(t), embedded.Options{})
+	resp := send[*kmsg.IncrementalAlterConfigsResponse](c, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.ordering.mode", Value: new("key")}},
+	}}})
+	must(t, equal(resp.Resources[0].ErrorCode, 0))
+	out := c.back(cli.LinkRequest{}, `Kafka has no share.ordering.mode, and delivers the records of "workers" in any order`)
+	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 0))
+}
+
 func TestBackOfLargeRecordsInManyPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions, size = 21, 5 << 20 // together more than a request may have

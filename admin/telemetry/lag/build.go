@@ -36,7 +36,7 @@ func (b *builder) addGroups(overviews []groups.GroupOverview, retained []*Group)
 	for _, before := range retained {
 		g := Group{
 			Name: before.Name, Share: before.Share, Membership: before.Membership, Objective: before.Objective, History: before.History,
-			Unavailable: coordinatorUnavailable,
+			Unavailable: coordinatorUnavailable, ordered: before.ordered,
 		}
 		for _, t := range before.Topics {
 			if topic, ok := b.image.TopicByID(t.ID); ok {
@@ -63,7 +63,9 @@ func (b *builder) logs(topic *controller.Topic) []Log {
 
 func (b *builder) group(from *groups.GroupOverview) Group {
 	g := Group{Name: from.Group, Share: from.Type == "share", Membership: from.Membership}
-	g.Objective.Wait, g.Objective.Own = b.config.LagObjective(b.image.Config(controller.GroupConfig, g.Name))
+	configs := b.image.Config(controller.GroupConfig, g.Name)
+	g.Objective.Wait, g.Objective.Own = b.config.LagObjective(configs)
+	g.ordered = g.Share && config.OrdersByKey(configs)
 	before := b.last.Group(g.Name)
 	if before != nil && before.Share != g.Share {
 		before = nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/extension/keyqueues"
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
@@ -40,6 +41,8 @@ func (o Objective) tolerance() time.Duration {
 type Group struct {
 	Name  string
 	Share bool
+	// ordered is set for a share group that is ordered by key.
+	ordered bool
 	diagnosis.Membership
 	Objective Objective
 	Topics    []Topic // by name
@@ -86,6 +89,8 @@ type Topic struct {
 	// Deleted is the last number of offsets that were deleted unread, and DeletedAt when it was last true.
 	Deleted   int64
 	DeletedAt monotime.Instant
+
+	lookAheads []keyqueues.State // like Logs, if the group is ordered
 }
 
 // Topic finds a topic. g may be nil.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -28,6 +29,8 @@ type query struct {
 	// clients are the keys of the members of watched.
 	clients []int64
 	watched []*Partition
+
+	lookAheads lookAheads
 
 	offsets []kafkaproto.Offset // the keys of lookups, in the order of the request
 }
@@ -65,6 +68,7 @@ func planQueries(sample *Sample) queries {
 		for j := range g.Topics {
 			t := &g.Topics[j]
 			ofTopic := all[t.ID]
+			planLookAheads(g, t, ofTopic)
 			for k := range t.Partitions {
 				p := &t.Partitions[k]
 				q := &ofTopic[p.ID]
@@ -164,6 +168,9 @@ func (s *Sampler) queryLeaders(ctx context.Context, image *controller.Image, all
 		}
 		q := &all[id.Topic][id.Partition]
 		q.apply(now, end.Offset, p.DescribeUnread(end.Offset, q.offsets, q.clients, deadline), true)
+		for group, state := range q.lookAheads {
+			*state = s.o.KeyQueues(shares.Key{Group: group, Topic: id.Topic, Partition: int32(id.Partition)}, 0).State
+		}
 	}
 	wg.Wait()
 }
@@ -184,6 +191,7 @@ func (q *query) addTo(req *kmsg.ListOffsetsRequest, topic string, id kafkaproto.
 	}
 	p.UnknownTags.Set(kafkaproto.TagUnreadFrom, pairs)
 	p.UnknownTags.Set(kafkaproto.TagBacklog, kafkaproto.AppendInt64s(nil, q.clients...))
+	q.lookAheads.request(&p.UnknownTags)
 	t := &req.Topics[len(req.Topics)-1]
 	t.Partitions = append(t.Partitions, p)
 	return req
@@ -228,4 +236,5 @@ func (q *query) applyPartition(p *kmsg.ListOffsetsResponseTopicPartition, now mo
 		}
 	}
 	q.apply(now, end, &b, described)
+	q.lookAheads.apply(&p.UnknownTags)
 }

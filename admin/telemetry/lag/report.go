@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/extension/keyqueues"
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/partition"
 )
@@ -18,6 +19,7 @@ type tally struct {
 	pending                                  int // partitions whose first unread record has not been found
 	beyond                                   int // partitions whose committed offset is beyond the log end
 	oldest                                   *Partition
+	stopped                                  [len(keyqueues.Stopped)]int // partitions with each such state of the look-ahead
 
 	lag       int64
 	counted   bool // lag includes a partition
@@ -33,7 +35,7 @@ type entry struct {
 
 // Report describes the group as of its sample.
 func (g *Group) Report(req *diagnosis.Request) diagnosis.Report {
-	d := &diagnosis.Diagnosis{State: g.State, Warning: g.Warning, Summary: g.Unavailable}
+	d := &diagnosis.Diagnosis{State: g.State, Warning: g.Warning, Summary: g.Unavailable, OrderedByKey: g.ordered}
 	r := diagnosis.Report{Diagnosis: d}
 	sum := tally{inexact: g.Share || g.Unavailable != ""}
 	for i := range g.Topics {
@@ -106,6 +108,9 @@ func (g *Group) addTopic(d *diagnosis.Diagnosis, sum *tally, t *Topic, all bool)
 				sum.oldest = p
 			}
 		}
+		if state := slices.Index(keyqueues.Stopped[:], entry{p, t}.lookAhead()); state >= 0 {
+			sum.stopped[state]++
+		}
 		d.RetentionNear = d.RetentionNear || p.expiring
 		if all {
 			d.AllPartitions = append(d.AllPartitions, g.position(entry{p, t}))
@@ -165,6 +170,11 @@ func (g *Group) summarize(d *diagnosis.Diagnosis, sum *tally, complete bool) {
 			d.Summary += ", about " + diagnosis.Span(time.Duration(d.CatchUpSeconds)*time.Second) + " to go"
 		}
 	}
+	for i, state := range keyqueues.Stopped {
+		if sum.stopped[i] > 0 {
+			d.Note("%s", state.Explain(count(sum.stopped[i], "partition")))
+		}
+	}
 	if d.RetentionNear {
 		d.Note("retention is about to remove unread records")
 	}
@@ -198,7 +208,7 @@ func (g *Group) summarize(d *diagnosis.Diagnosis, sum *tally, complete bool) {
 func (g *Group) position(e entry) diagnosis.Position {
 	p := diagnosis.Position{
 		Topic: e.topic.Name, Partition: int32(e.ID), Offset: int64(e.next), Records: e.unread(), State: conditionStates[e.condition],
-		DeletedOffsets: e.deleted,
+		DeletedOffsets: e.deleted, LookAhead: e.lookAhead(),
 	}
 	l := &e.topic.Logs[e.ID]
 	if e.unplaced(l) {

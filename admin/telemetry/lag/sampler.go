@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/coordinator/shares"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/extension/keyqueues"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
@@ -34,6 +35,8 @@ type Options struct {
 	Ask func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
 	// Shares sends a request to a share coordinator (persister.Persister.Ask).
 	Shares func(key shares.Key, input any, done func(result any, err error))
+	// KeyQueues describes an ordered share partition of this node (leader.Leader.KeyQueues).
+	KeyQueues func(key shares.Key, limit int) keyqueues.LookAhead
 	// MemoryBytes limits the memory for partitions without a committed offset, unless it is 0.
 	MemoryBytes int64
 }

@@ -263,6 +263,9 @@ func (d *Delivery) LookAhead(now time.Time, limit int) LookAhead {
 		return LookAhead{}
 	}
 	out := LookAhead{Records: k.records, Next: k.next, Full: k.full, Barrier: k.barrier && k.records > 0}
+	if limit == 0 {
+		return out
+	}
 	var longest []*keyQueue
 	for _, q := range k.queues {
 		if len(q.offsets) > 1 {

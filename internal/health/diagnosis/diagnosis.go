@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/internal/extension/keyqueues"
 )
 
 // State classifies a group or one of its partitions.
@@ -52,6 +54,8 @@ type Diagnosis struct {
 	MissingTopics []string `json:"missingTopics,omitempty"`
 	// ObjectiveMs is nil if no objective applies to the group.
 	ObjectiveMs *int64 `json:"objectiveMs,omitempty"`
+	// OrderedByKey is set for a share group with share.ordering.mode=key.
+	OrderedByKey bool `json:"orderedByKey,omitempty"`
 	// Departures are the latest ones, the last first.
 	Departures []Departure `json:"departures,omitempty"`
 	// AllPartitions is set for Request.AllPartitions.
@@ -75,6 +79,8 @@ type Position struct {
 	// ProducerID has the open transaction that withholds the record from read_committed consumers. The caller looks up its TransactionalID.
 	ProducerID      *int64 `json:"producerId,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
+	// LookAhead is set for a share group that is ordered by key.
+	LookAhead keyqueues.State `json:"lookAhead,omitempty"`
 }
 
 func (p *Position) String() string {

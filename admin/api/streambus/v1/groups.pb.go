@@ -317,6 +317,8 @@ type GroupDiagnosis struct {
 	Departures []*MemberDeparture `protobuf:"bytes,10,rep,name=departures,proto3" json:"departures,omitempty"`
 	// Every partition that the group subscribes to, is assigned or has committed. Only DescribeGroups returns them.
 	AllPartitions []*UnreadPosition `protobuf:"bytes,11,rep,name=all_partitions,json=allPartitions,proto3" json:"all_partitions,omitempty"`
+	// The group is a share group with share.ordering.mode=key.
+	OrderedByKey  *bool `protobuf:"varint,12,opt,name=ordered_by_key,json=orderedByKey,proto3,oneof" json:"ordered_by_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -428,6 +430,13 @@ func (x *GroupDiagnosis) GetAllPartitions() []*UnreadPosition {
 	return nil
 }
 
+func (x *GroupDiagnosis) GetOrderedByKey() bool {
+	if x != nil && x.OrderedByKey != nil {
+		return *x.OrderedByKey
+	}
+	return false
+}
+
 // MemberDeparture describes a member that has left its group, or was removed.
 type MemberDeparture struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -533,8 +542,10 @@ type UnreadPosition struct {
 	ProducerId *int64 `protobuf:"varint,12,opt,name=producer_id,json=producerId,proto3,oneof" json:"producer_id,omitempty"`
 	// Of that producer, if the caller may describe it.
 	TransactionalId *string `protobuf:"bytes,13,opt,name=transactional_id,json=transactionalId,proto3,oneof" json:"transactional_id,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in GroupPartition.
+	LookAhead     *string `protobuf:"bytes,14,opt,name=look_ahead,json=lookAhead,proto3,oneof" json:"look_ahead,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UnreadPosition) Reset() {
@@ -654,6 +665,13 @@ func (x *UnreadPosition) GetProducerId() int64 {
 func (x *UnreadPosition) GetTransactionalId() string {
 	if x != nil && x.TransactionalId != nil {
 		return *x.TransactionalId
+	}
+	return ""
+}
+
+func (x *UnreadPosition) GetLookAhead() string {
+	if x != nil && x.LookAhead != nil {
+		return *x.LookAhead
 	}
 	return ""
 }
@@ -792,7 +810,9 @@ type GroupDescription struct {
 	// Partitions that totalLag leaves out, because they have no committed offset or no leader. Not set if there are none.
 	UncountedPartitions *int32 `protobuf:"varint,12,opt,name=uncounted_partitions,json=uncountedPartitions,proto3,oneof" json:"uncounted_partitions,omitempty"`
 	// Set in the view offsets.
-	Diagnosis     *GroupDiagnosis `protobuf:"bytes,13,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	Diagnosis *GroupDiagnosis `protobuf:"bytes,13,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
+	// Set in the view offsets, for a share group that is ordered by key.
+	KeyOrder      *KeyOrder `protobuf:"bytes,14,opt,name=key_order,json=keyOrder,proto3" json:"key_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -918,6 +938,218 @@ func (x *GroupDescription) GetDiagnosis() *GroupDiagnosis {
 	return nil
 }
 
+func (x *GroupDescription) GetKeyOrder() *KeyOrder {
+	if x != nil {
+		return x.KeyOrder
+	}
+	return nil
+}
+
+// KeyOrder describes a share group that is ordered by key.
+type KeyOrder struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The longest ten, in the partitions whose lookAhead is not unknown.
+	Queues []*KeyQueue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	// The causes of lag, and what is unknown, for people. Their wording may change.
+	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyOrder) Reset() {
+	*x = KeyOrder{}
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyOrder) ProtoMessage() {}
+
+func (x *KeyOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyOrder.ProtoReflect.Descriptor instead.
+func (*KeyOrder) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *KeyOrder) GetQueues() []*KeyQueue {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *KeyOrder) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+// KeyQueue is a record that blocks later records with its key.
+type KeyQueue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first 1,024 bytes. Not set: the caller lacks READ on the topic, or the record is deleted or could not be read.
+	Key *string `protobuf:"bytes,1,opt,name=key,proto3,oneof" json:"key,omitempty"`
+	// base64 if the key is not UTF-8.
+	KeyEncoding *string `protobuf:"bytes,2,opt,name=key_encoding,json=keyEncoding,proto3,oneof" json:"key_encoding,omitempty"`
+	// Of the whole key.
+	KeySize *int32 `protobuf:"varint,3,opt,name=key_size,json=keySize,proto3,oneof" json:"key_size,omitempty"`
+	// The records behind it, as far as the leader has read ahead.
+	Blocked   int32  `protobuf:"varint,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Topic     string `protobuf:"bytes,5,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32  `protobuf:"varint,6,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset    int64  `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
+	// So far.
+	Deliveries int32 `protobuf:"varint,8,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// ready (for the next fetch), locked, backoff, storing (its state is being written) or dead_letter (it is being written to that queue).
+	State string `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
+	// When the lock expires or the backoff ends, in RFC 3339.
+	Until *string `protobuf:"bytes,10,opt,name=until,proto3,oneof" json:"until,omitempty"`
+	// The holder of the lock. Not set if an earlier leader has delivered the record.
+	MemberId *string `protobuf:"bytes,11,opt,name=member_id,json=memberId,proto3,oneof" json:"member_id,omitempty"`
+	// Not set if the member has left.
+	Host          *string `protobuf:"bytes,12,opt,name=host,proto3,oneof" json:"host,omitempty"`
+	ClientId      *string `protobuf:"bytes,13,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyQueue) Reset() {
+	*x = KeyQueue{}
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyQueue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyQueue) ProtoMessage() {}
+
+func (x *KeyQueue) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyQueue.ProtoReflect.Descriptor instead.
+func (*KeyQueue) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *KeyQueue) GetKey() string {
+	if x != nil && x.Key != nil {
+		return *x.Key
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetKeyEncoding() string {
+	if x != nil && x.KeyEncoding != nil {
+		return *x.KeyEncoding
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetKeySize() int32 {
+	if x != nil && x.KeySize != nil {
+		return *x.KeySize
+	}
+	return 0
+}
+
+func (x *KeyQueue) GetBlocked() int32 {
+	if x != nil {
+		return x.Blocked
+	}
+	return 0
+}
+
+func (x *KeyQueue) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *KeyQueue) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *KeyQueue) GetDeliveries() int32 {
+	if x != nil {
+		return x.Deliveries
+	}
+	return 0
+}
+
+func (x *KeyQueue) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetUntil() string {
+	if x != nil && x.Until != nil {
+		return *x.Until
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetMemberId() string {
+	if x != nil && x.MemberId != nil {
+		return *x.MemberId
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetHost() string {
+	if x != nil && x.Host != nil {
+		return *x.Host
+	}
+	return ""
+}
+
+func (x *KeyQueue) GetClientId() string {
+	if x != nil && x.ClientId != nil {
+		return *x.ClientId
+	}
+	return ""
+}
+
 type GroupCoordinator struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            int32                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -929,7 +1161,7 @@ type GroupCoordinator struct {
 
 func (x *GroupCoordinator) Reset() {
 	*x = GroupCoordinator{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -941,7 +1173,7 @@ func (x *GroupCoordinator) String() string {
 func (*GroupCoordinator) ProtoMessage() {}
 
 func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[9]
+	mi := &file_streambus_v1_groups_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -954,7 +1186,7 @@ func (x *GroupCoordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupCoordinator.ProtoReflect.Descriptor instead.
 func (*GroupCoordinator) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GroupCoordinator) GetId() int32 {
@@ -996,7 +1228,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1240,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[10]
+	mi := &file_streambus_v1_groups_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1253,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupMember) GetMemberId() string {
@@ -1085,7 +1317,7 @@ type GroupTasks struct {
 
 func (x *GroupTasks) Reset() {
 	*x = GroupTasks{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1329,7 @@ func (x *GroupTasks) String() string {
 func (*GroupTasks) ProtoMessage() {}
 
 func (x *GroupTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[11]
+	mi := &file_streambus_v1_groups_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1342,7 @@ func (x *GroupTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupTasks.ProtoReflect.Descriptor instead.
 func (*GroupTasks) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GroupTasks) GetActive() []string {
@@ -1137,7 +1369,7 @@ type PartitionList struct {
 
 func (x *PartitionList) Reset() {
 	*x = PartitionList{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1381,7 @@ func (x *PartitionList) String() string {
 func (*PartitionList) ProtoMessage() {}
 
 func (x *PartitionList) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[12]
+	mi := &file_streambus_v1_groups_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1394,7 @@ func (x *PartitionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionList.ProtoReflect.Descriptor instead.
 func (*PartitionList) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PartitionList) GetPartitions() []int32 {
@@ -1187,14 +1419,16 @@ type GroupPartition struct {
 	ClientId *string `protobuf:"bytes,9,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
 	Error    *string `protobuf:"bytes,10,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	// For a share group with a redelivery backoff: the records that wait for it.
-	Backoff       *WaitingRecords `protobuf:"bytes,11,opt,name=backoff,proto3" json:"backoff,omitempty"`
+	Backoff *WaitingRecords `protobuf:"bytes,11,opt,name=backoff,proto3" json:"backoff,omitempty"`
+	// For a share group that is ordered by key: open, unknown, or why later records wait: full, or barrier if a key cannot be read.
+	LookAhead     *string `protobuf:"bytes,12,opt,name=look_ahead,json=lookAhead,proto3,oneof" json:"look_ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1440,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[13]
+	mi := &file_streambus_v1_groups_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1453,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GroupPartition) GetTopic() string {
@@ -1299,6 +1533,13 @@ func (x *GroupPartition) GetBackoff() *WaitingRecords {
 	return nil
 }
 
+func (x *GroupPartition) GetLookAhead() string {
+	if x != nil && x.LookAhead != nil {
+		return *x.LookAhead
+	}
+	return ""
+}
+
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1317,7 +1558,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1570,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[14]
+	mi := &file_streambus_v1_groups_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1583,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResetOffsetsRequest) GetGroup() string {
@@ -1399,7 +1640,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1652,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[15]
+	mi := &file_streambus_v1_groups_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1665,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResetOffsetsResponse) GetExecuted() bool {
@@ -1465,7 +1706,7 @@ type ResetOffset struct {
 
 func (x *ResetOffset) Reset() {
 	*x = ResetOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1718,7 @@ func (x *ResetOffset) String() string {
 func (*ResetOffset) ProtoMessage() {}
 
 func (x *ResetOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[16]
+	mi := &file_streambus_v1_groups_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1731,7 @@ func (x *ResetOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffset.ProtoReflect.Descriptor instead.
 func (*ResetOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ResetOffset) GetGroup() string {
@@ -1546,7 +1787,7 @@ type DeleteOffsetsRequest struct {
 
 func (x *DeleteOffsetsRequest) Reset() {
 	*x = DeleteOffsetsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1799,7 @@ func (x *DeleteOffsetsRequest) String() string {
 func (*DeleteOffsetsRequest) ProtoMessage() {}
 
 func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[17]
+	mi := &file_streambus_v1_groups_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1812,7 @@ func (x *DeleteOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteOffsetsRequest) GetGroup() string {
@@ -1599,7 +1840,7 @@ type DeleteOffsetsResponse struct {
 
 func (x *DeleteOffsetsResponse) Reset() {
 	*x = DeleteOffsetsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1852,7 @@ func (x *DeleteOffsetsResponse) String() string {
 func (*DeleteOffsetsResponse) ProtoMessage() {}
 
 func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[18]
+	mi := &file_streambus_v1_groups_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1865,7 @@ func (x *DeleteOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteOffsetsResponse) GetGroup() string {
@@ -1660,7 +1901,7 @@ type DeletedOffset struct {
 
 func (x *DeletedOffset) Reset() {
 	*x = DeletedOffset{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[19]
+	mi := &file_streambus_v1_groups_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1913,7 @@ func (x *DeletedOffset) String() string {
 func (*DeletedOffset) ProtoMessage() {}
 
 func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[19]
+	mi := &file_streambus_v1_groups_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1926,7 @@ func (x *DeletedOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedOffset.ProtoReflect.Descriptor instead.
 func (*DeletedOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{19}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeletedOffset) GetTopic() string {
@@ -1721,7 +1962,7 @@ type DeleteGroupsRequest struct {
 
 func (x *DeleteGroupsRequest) Reset() {
 	*x = DeleteGroupsRequest{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[20]
+	mi := &file_streambus_v1_groups_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1974,7 @@ func (x *DeleteGroupsRequest) String() string {
 func (*DeleteGroupsRequest) ProtoMessage() {}
 
 func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[20]
+	mi := &file_streambus_v1_groups_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1987,7 @@ func (x *DeleteGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{20}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteGroupsRequest) GetGroups() []string {
@@ -1783,7 +2024,7 @@ type DeleteGroupsResponse struct {
 
 func (x *DeleteGroupsResponse) Reset() {
 	*x = DeleteGroupsResponse{}
-	mi := &file_streambus_v1_groups_proto_msgTypes[21]
+	mi := &file_streambus_v1_groups_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +2036,7 @@ func (x *DeleteGroupsResponse) String() string {
 func (*DeleteGroupsResponse) ProtoMessage() {}
 
 func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_groups_proto_msgTypes[21]
+	mi := &file_streambus_v1_groups_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +2049,7 @@ func (x *DeleteGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{21}
+	return file_streambus_v1_groups_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteGroupsResponse) GetDeleted() []string {
@@ -1870,7 +2111,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"\b_membersB\x06\n" +
 	"\x04_lagB\x17\n" +
-	"\x15_uncounted_partitions\"\xb5\x04\n" +
+	"\x15_uncounted_partitions\"\xf3\x04\n" +
 	"\x0eGroupDiagnosis\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x1d\n" +
@@ -1887,12 +2128,14 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"departures\x18\n" +
 	" \x03(\v2\x1d.streambus.v1.MemberDepartureR\n" +
 	"departures\x12C\n" +
-	"\x0eall_partitions\x18\v \x03(\v2\x1c.streambus.v1.UnreadPositionR\rallPartitionsB\n" +
+	"\x0eall_partitions\x18\v \x03(\v2\x1c.streambus.v1.UnreadPositionR\rallPartitions\x12)\n" +
+	"\x0eordered_by_key\x18\f \x01(\bH\x04R\forderedByKey\x88\x01\x01B\n" +
 	"\n" +
 	"\b_summaryB\x13\n" +
 	"\x11_catch_up_secondsB\x11\n" +
 	"\x0f_retention_nearB\x0f\n" +
-	"\r_objective_ms\"\xa1\x01\n" +
+	"\r_objective_msB\x11\n" +
+	"\x0f_ordered_by_key\"\xa1\x01\n" +
 	"\x0fMemberDeparture\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x14\n" +
@@ -1900,7 +2143,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tH\x00R\x06reason\x88\x01\x01\x12\x1f\n" +
 	"\vage_seconds\x18\x05 \x01(\x03R\n" +
 	"ageSecondsB\t\n" +
-	"\a_reason\"\xd7\x04\n" +
+	"\a_reason\"\x8a\x05\n" +
 	"\x0eUnreadPosition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
@@ -1916,7 +2159,9 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x0fdeleted_offsets\x18\v \x01(\x03H\x05R\x0edeletedOffsets\x88\x01\x01\x12$\n" +
 	"\vproducer_id\x18\f \x01(\x03H\x06R\n" +
 	"producerId\x88\x01\x01\x12.\n" +
-	"\x10transactional_id\x18\r \x01(\tH\aR\x0ftransactionalId\x88\x01\x01B\f\n" +
+	"\x10transactional_id\x18\r \x01(\tH\aR\x0ftransactionalId\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"look_ahead\x18\x0e \x01(\tH\bR\tlookAhead\x88\x01\x01B\f\n" +
 	"\n" +
 	"_client_idB\a\n" +
 	"\x05_hostB\x0f\n" +
@@ -1925,14 +2170,15 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\r_fetch_offsetB\x12\n" +
 	"\x10_deleted_offsetsB\x0e\n" +
 	"\f_producer_idB\x13\n" +
-	"\x11_transactional_id\"Y\n" +
+	"\x11_transactional_idB\r\n" +
+	"\v_look_ahead\"Y\n" +
 	"\x15DescribeGroupsRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\tR\x04view\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\"}\n" +
 	"\x16DescribeGroupsResponse\x126\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1e.streambus.v1.GroupDescriptionR\x06groups\x12+\n" +
-	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xdf\x04\n" +
+	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\x94\x05\n" +
 	"\x10GroupDescription\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -1949,12 +2195,42 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"partitions\x12 \n" +
 	"\ttotal_lag\x18\v \x01(\x03H\x02R\btotalLag\x88\x01\x01\x126\n" +
 	"\x14uncounted_partitions\x18\f \x01(\x05H\x03R\x13uncountedPartitions\x88\x01\x01\x12:\n" +
-	"\tdiagnosis\x18\r \x01(\v2\x1c.streambus.v1.GroupDiagnosisR\tdiagnosisB\v\n" +
+	"\tdiagnosis\x18\r \x01(\v2\x1c.streambus.v1.GroupDiagnosisR\tdiagnosis\x123\n" +
+	"\tkey_order\x18\x0e \x01(\v2\x16.streambus.v1.KeyOrderR\bkeyOrderB\v\n" +
 	"\t_assignorB\b\n" +
 	"\x06_epochB\f\n" +
 	"\n" +
 	"_total_lagB\x17\n" +
-	"\x15_uncounted_partitions\"J\n" +
+	"\x15_uncounted_partitions\"P\n" +
+	"\bKeyOrder\x12.\n" +
+	"\x06queues\x18\x01 \x03(\v2\x16.streambus.v1.KeyQueueR\x06queues\x12\x14\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\"\xd2\x03\n" +
+	"\bKeyQueue\x12\x15\n" +
+	"\x03key\x18\x01 \x01(\tH\x00R\x03key\x88\x01\x01\x12&\n" +
+	"\fkey_encoding\x18\x02 \x01(\tH\x01R\vkeyEncoding\x88\x01\x01\x12\x1e\n" +
+	"\bkey_size\x18\x03 \x01(\x05H\x02R\akeySize\x88\x01\x01\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\x05R\ablocked\x12\x14\n" +
+	"\x05topic\x18\x05 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x06 \x01(\x05R\tpartition\x12\x16\n" +
+	"\x06offset\x18\a \x01(\x03R\x06offset\x12\x1e\n" +
+	"\n" +
+	"deliveries\x18\b \x01(\x05R\n" +
+	"deliveries\x12\x14\n" +
+	"\x05state\x18\t \x01(\tR\x05state\x12\x19\n" +
+	"\x05until\x18\n" +
+	" \x01(\tH\x03R\x05until\x88\x01\x01\x12 \n" +
+	"\tmember_id\x18\v \x01(\tH\x04R\bmemberId\x88\x01\x01\x12\x17\n" +
+	"\x04host\x18\f \x01(\tH\x05R\x04host\x88\x01\x01\x12 \n" +
+	"\tclient_id\x18\r \x01(\tH\x06R\bclientId\x88\x01\x01B\x06\n" +
+	"\x04_keyB\x0f\n" +
+	"\r_key_encodingB\v\n" +
+	"\t_key_sizeB\b\n" +
+	"\x06_untilB\f\n" +
+	"\n" +
+	"_member_idB\a\n" +
+	"\x05_hostB\f\n" +
+	"\n" +
+	"_client_id\"J\n" +
 	"\x10GroupCoordinator\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
@@ -1983,7 +2259,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\rPartitionList\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\x05R\n" +
-	"partitions\"\xcb\x03\n" +
+	"partitions\"\xfe\x03\n" +
 	"\x0eGroupPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -1996,7 +2272,9 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\tclient_id\x18\t \x01(\tH\x06R\bclientId\x88\x01\x01\x12\x19\n" +
 	"\x05error\x18\n" +
 	" \x01(\tH\aR\x05error\x88\x01\x01\x126\n" +
-	"\abackoff\x18\v \x01(\v2\x1c.streambus.v1.WaitingRecordsR\abackoffB\f\n" +
+	"\abackoff\x18\v \x01(\v2\x1c.streambus.v1.WaitingRecordsR\abackoff\x12\"\n" +
+	"\n" +
+	"look_ahead\x18\f \x01(\tH\bR\tlookAhead\x88\x01\x01B\f\n" +
 	"\n" +
 	"_committedB\v\n" +
 	"\t_metadataB\n" +
@@ -2008,7 +2286,8 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x05_hostB\f\n" +
 	"\n" +
 	"_client_idB\b\n" +
-	"\x06_error\"\xc1\x01\n" +
+	"\x06_errorB\r\n" +
+	"\v_look_ahead\"\xc1\x01\n" +
 	"\x13ResetOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1d\n" +
@@ -2072,7 +2351,7 @@ func file_streambus_v1_groups_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_groups_proto_rawDescData
 }
 
-var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_streambus_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_streambus_v1_groups_proto_goTypes = []any{
 	(*ListGroupsRequest)(nil),      // 0: streambus.v1.ListGroupsRequest
 	(*ListGroupsResponse)(nil),     // 1: streambus.v1.ListGroupsResponse
@@ -2083,62 +2362,66 @@ var file_streambus_v1_groups_proto_goTypes = []any{
 	(*DescribeGroupsRequest)(nil),  // 6: streambus.v1.DescribeGroupsRequest
 	(*DescribeGroupsResponse)(nil), // 7: streambus.v1.DescribeGroupsResponse
 	(*GroupDescription)(nil),       // 8: streambus.v1.GroupDescription
-	(*GroupCoordinator)(nil),       // 9: streambus.v1.GroupCoordinator
-	(*GroupMember)(nil),            // 10: streambus.v1.GroupMember
-	(*GroupTasks)(nil),             // 11: streambus.v1.GroupTasks
-	(*PartitionList)(nil),          // 12: streambus.v1.PartitionList
-	(*GroupPartition)(nil),         // 13: streambus.v1.GroupPartition
-	(*ResetOffsetsRequest)(nil),    // 14: streambus.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),   // 15: streambus.v1.ResetOffsetsResponse
-	(*ResetOffset)(nil),            // 16: streambus.v1.ResetOffset
-	(*DeleteOffsetsRequest)(nil),   // 17: streambus.v1.DeleteOffsetsRequest
-	(*DeleteOffsetsResponse)(nil),  // 18: streambus.v1.DeleteOffsetsResponse
-	(*DeletedOffset)(nil),          // 19: streambus.v1.DeletedOffset
-	(*DeleteGroupsRequest)(nil),    // 20: streambus.v1.DeleteGroupsRequest
-	(*DeleteGroupsResponse)(nil),   // 21: streambus.v1.DeleteGroupsResponse
-	nil,                            // 22: streambus.v1.GroupMember.AssignmentEntry
-	(*Error)(nil),                  // 23: streambus.v1.Error
-	(*WaitingRecords)(nil),         // 24: streambus.v1.WaitingRecords
-	(*CommitOffset)(nil),           // 25: streambus.v1.CommitOffset
+	(*KeyOrder)(nil),               // 9: streambus.v1.KeyOrder
+	(*KeyQueue)(nil),               // 10: streambus.v1.KeyQueue
+	(*GroupCoordinator)(nil),       // 11: streambus.v1.GroupCoordinator
+	(*GroupMember)(nil),            // 12: streambus.v1.GroupMember
+	(*GroupTasks)(nil),             // 13: streambus.v1.GroupTasks
+	(*PartitionList)(nil),          // 14: streambus.v1.PartitionList
+	(*GroupPartition)(nil),         // 15: streambus.v1.GroupPartition
+	(*ResetOffsetsRequest)(nil),    // 16: streambus.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),   // 17: streambus.v1.ResetOffsetsResponse
+	(*ResetOffset)(nil),            // 18: streambus.v1.ResetOffset
+	(*DeleteOffsetsRequest)(nil),   // 19: streambus.v1.DeleteOffsetsRequest
+	(*DeleteOffsetsResponse)(nil),  // 20: streambus.v1.DeleteOffsetsResponse
+	(*DeletedOffset)(nil),          // 21: streambus.v1.DeletedOffset
+	(*DeleteGroupsRequest)(nil),    // 22: streambus.v1.DeleteGroupsRequest
+	(*DeleteGroupsResponse)(nil),   // 23: streambus.v1.DeleteGroupsResponse
+	nil,                            // 24: streambus.v1.GroupMember.AssignmentEntry
+	(*Error)(nil),                  // 25: streambus.v1.Error
+	(*WaitingRecords)(nil),         // 26: streambus.v1.WaitingRecords
+	(*CommitOffset)(nil),           // 27: streambus.v1.CommitOffset
 }
 var file_streambus_v1_groups_proto_depIdxs = []int32{
 	2,  // 0: streambus.v1.ListGroupsResponse.groups:type_name -> streambus.v1.Group
-	23, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
+	25, // 1: streambus.v1.ListGroupsResponse.errors:type_name -> streambus.v1.Error
 	3,  // 2: streambus.v1.Group.diagnosis:type_name -> streambus.v1.GroupDiagnosis
 	5,  // 3: streambus.v1.GroupDiagnosis.partitions:type_name -> streambus.v1.UnreadPosition
 	4,  // 4: streambus.v1.GroupDiagnosis.departures:type_name -> streambus.v1.MemberDeparture
 	5,  // 5: streambus.v1.GroupDiagnosis.all_partitions:type_name -> streambus.v1.UnreadPosition
 	8,  // 6: streambus.v1.DescribeGroupsResponse.groups:type_name -> streambus.v1.GroupDescription
-	23, // 7: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
-	9,  // 8: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
-	10, // 9: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
-	13, // 10: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
+	25, // 7: streambus.v1.DescribeGroupsResponse.errors:type_name -> streambus.v1.Error
+	11, // 8: streambus.v1.GroupDescription.coordinator:type_name -> streambus.v1.GroupCoordinator
+	12, // 9: streambus.v1.GroupDescription.members:type_name -> streambus.v1.GroupMember
+	15, // 10: streambus.v1.GroupDescription.partitions:type_name -> streambus.v1.GroupPartition
 	3,  // 11: streambus.v1.GroupDescription.diagnosis:type_name -> streambus.v1.GroupDiagnosis
-	22, // 12: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
-	11, // 13: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
-	24, // 14: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
-	25, // 15: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
-	16, // 16: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
-	23, // 17: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
-	19, // 18: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
-	23, // 19: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
-	23, // 20: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
-	12, // 21: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
-	0,  // 22: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
-	6,  // 23: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
-	14, // 24: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
-	17, // 25: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
-	20, // 26: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
-	1,  // 27: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
-	7,  // 28: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
-	15, // 29: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
-	18, // 30: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
-	21, // 31: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
-	27, // [27:32] is the sub-list for method output_type
-	22, // [22:27] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	9,  // 12: streambus.v1.GroupDescription.key_order:type_name -> streambus.v1.KeyOrder
+	10, // 13: streambus.v1.KeyOrder.queues:type_name -> streambus.v1.KeyQueue
+	24, // 14: streambus.v1.GroupMember.assignment:type_name -> streambus.v1.GroupMember.AssignmentEntry
+	13, // 15: streambus.v1.GroupMember.tasks:type_name -> streambus.v1.GroupTasks
+	26, // 16: streambus.v1.GroupPartition.backoff:type_name -> streambus.v1.WaitingRecords
+	27, // 17: streambus.v1.ResetOffsetsRequest.offsets:type_name -> streambus.v1.CommitOffset
+	18, // 18: streambus.v1.ResetOffsetsResponse.offsets:type_name -> streambus.v1.ResetOffset
+	25, // 19: streambus.v1.ResetOffsetsResponse.errors:type_name -> streambus.v1.Error
+	21, // 20: streambus.v1.DeleteOffsetsResponse.offsets:type_name -> streambus.v1.DeletedOffset
+	25, // 21: streambus.v1.DeleteOffsetsResponse.errors:type_name -> streambus.v1.Error
+	25, // 22: streambus.v1.DeleteGroupsResponse.errors:type_name -> streambus.v1.Error
+	14, // 23: streambus.v1.GroupMember.AssignmentEntry.value:type_name -> streambus.v1.PartitionList
+	0,  // 24: streambus.v1.GroupService.ListGroups:input_type -> streambus.v1.ListGroupsRequest
+	6,  // 25: streambus.v1.GroupService.DescribeGroups:input_type -> streambus.v1.DescribeGroupsRequest
+	16, // 26: streambus.v1.GroupService.ResetOffsets:input_type -> streambus.v1.ResetOffsetsRequest
+	19, // 27: streambus.v1.GroupService.DeleteOffsets:input_type -> streambus.v1.DeleteOffsetsRequest
+	22, // 28: streambus.v1.GroupService.DeleteGroups:input_type -> streambus.v1.DeleteGroupsRequest
+	1,  // 29: streambus.v1.GroupService.ListGroups:output_type -> streambus.v1.ListGroupsResponse
+	7,  // 30: streambus.v1.GroupService.DescribeGroups:output_type -> streambus.v1.DescribeGroupsResponse
+	17, // 31: streambus.v1.GroupService.ResetOffsets:output_type -> streambus.v1.ResetOffsetsResponse
+	20, // 32: streambus.v1.GroupService.DeleteOffsets:output_type -> streambus.v1.DeleteOffsetsResponse
+	23, // 33: streambus.v1.GroupService.DeleteGroups:output_type -> streambus.v1.DeleteGroupsResponse
+	29, // [29:34] is the sub-list for method output_type
+	24, // [24:29] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_groups_proto_init() }
@@ -2155,16 +2438,17 @@ func file_streambus_v1_groups_proto_init() {
 	file_streambus_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[8].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[10].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[13].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[16].OneofWrappers = []any{}
-	file_streambus_v1_groups_proto_msgTypes[19].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[12].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[18].OneofWrappers = []any{}
+	file_streambus_v1_groups_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_groups_proto_rawDesc), len(file_streambus_v1_groups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
