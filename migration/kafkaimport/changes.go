@@ -134,6 +134,9 @@ func (c *changes) configs(kind controller.ConfigKind, name string) {
 		if k, known := config.LookupTopic(key); known && kind == controller.TopicConfig && k.Meaning == config.Own {
 			continue
 		}
+		if k, known := config.LookupGroup(key); known && kind == controller.GroupConfig && k.Meaning == config.Own {
+			continue
+		}
 		if strings.Contains(value, ",") {
 			value = "[" + value + "]"
 		}

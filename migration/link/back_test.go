@@ -413,7 +413,9 @@ func TestBackNamesAnOrderedGroup(t *testing.T) {
 	c, _ := startSwitched(startSource(t), embedded.Options{})
 	resp := send[*kmsg.IncrementalAlterConfigsResponse](c, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.ordering.mode", Value: new("key")}},
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.ordering.mode", Value: new("key")}, {Name: "lag.objective.ms", Value: new("1000")}, // Kafka would reject a command for either
+		},
 	}}})
 	must(t, equal(resp.Resources[0].ErrorCode, 0))
 	out := c.back(cli.LinkRequest{}, `Kafka has no share.ordering.mode, and delivers the records of "workers" in any order`)
