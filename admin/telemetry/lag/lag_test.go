@@ -305,3 +305,18 @@ func TestUnfinishedFirstRebalanceIsUnknown(t *testing.T) {
 	w.run(20 * time.Minute)
 	w.shows("unknown$")
 }
+
+func TestUnreadRecordsAreALowerBoundWithoutAnOffset(t *testing.T) {
+	w := newWorld(t)
+	g, orders := w.group("g", "orders"), w.logs["orders"]
+	w.commit(g, "orders", 0)
+	orders[0].end = 5
+	w.run(2 * time.Minute)
+	w.shows("no members: 5 unread records")
+	orders[1].end = 7
+	w.run(step)
+	w.shows("no members: ≥ 5 unread records")
+	w.commit(g, "orders", 0, 0)
+	w.run(step)
+	w.shows("no members: 12 unread records")
+}

@@ -18,6 +18,7 @@ type tally struct {
 	waiting, uncommitted, unassigned, silent int // partitions
 	pending                                  int // partitions whose first unread record has not been found
 	beyond                                   int // partitions whose committed offset is beyond the log end
+	unmeasured                               int // partitions that may have more unread records than are counted
 	oldest                                   *Partition
 	stopped                                  [len(keyqueues.Stopped)]int // partitions with each such state of the look-ahead
 
@@ -94,9 +95,15 @@ func (g *Group) addTopic(d *diagnosis.Diagnosis, sum *tally, t *Topic, all bool)
 		if !t.Logs[i].Responded || t.Logs[i].End > 0 {
 			sum.uncounted++
 		}
+		if l := &t.Logs[i]; !l.Responded || l.End > l.Start {
+			sum.unmeasured++
+		}
 	}
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
+		if l := &t.Logs[p.ID]; l.Responded && l.End > l.Start && p.Known() && !p.unplaced(l) {
+			sum.unmeasured--
+		}
 		sum.addLag(p)
 		if p.warns || (p.condition != current && g.State != diagnosis.NoMembers) {
 			sum.add(entry{p, t})
@@ -157,7 +164,11 @@ func (g *Group) summarize(d *diagnosis.Diagnosis, sum *tally, complete bool) {
 			bound = "at least "
 		}
 		wait := sum.oldest.wait(g.observedAt)
-		d.Note("%s in %s, waiting for %s%s", count(sum.unread, "unread record"), count(sum.waiting, "partition"), bound, diagnosis.Span(wait))
+		unread := count(sum.unread, "unread record")
+		if sum.unmeasured > 0 {
+			unread = "≥ " + unread
+		}
+		d.Note("%s in %s, waiting for %s%s", unread, count(sum.waiting, "partition"), bound, diagnosis.Span(wait))
 		if g.Warning && g.HasObjective() && wait > g.Objective.Wait {
 			d.Summary += ", longer than the objective of " + diagnosis.Span(g.Objective.Wait)
 		}
