@@ -3,11 +3,9 @@ package controller
 import (
 	"strings"
 
+	"github.com/streambus/streambus/internal/text/topicname"
 	"github.com/streambus/streambus/kafkaproto"
 )
-
-// maxNameLength is Kafka's limit. It leaves space for a partition suffix within the 255 characters of a file name.
-const maxNameLength = 249
 
 // ValidateTopicName checks a name as Kafka does. Errors: INVALID_TOPIC_EXCEPTION.
 func ValidateTopicName(name string) error {
@@ -17,16 +15,12 @@ func ValidateTopicName(name string) error {
 		return bad.With("Topic name is invalid: the empty string is not allowed")
 	case name == "." || name == "..":
 		return bad.With("Topic name is invalid: '%s' is not allowed", name)
-	case len(name) > maxNameLength:
-		return bad.With("Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, maxNameLength)
-	case strings.ContainsFunc(name, func(r rune) bool { return !legalInName(r) }):
+	case len(name) > topicname.MaxLength:
+		return bad.With("Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, topicname.MaxLength)
+	case !topicname.IsLegal(name):
 		return bad.With("Topic name is invalid: '%s' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'", name)
 	}
 	return nil
-}
-
-func legalInName(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
 }
 
 // hasCollisionChars reports whether a name contains '.' or '_'. Metric names replace '.' with '_', so a new topic must

@@ -71,7 +71,7 @@ func (r *registryParts) client(c *config.Config) *registryclient.Client {
 // tableMayUseSchema implements iceberg.Options.MayUseSchema. Beyond its topic's own subjects, a table has the permissions of the principal
 // Iceberg:TOPIC, as which no client can authenticate.
 func (n *Node) tableMayUseSchema(topic, guid, recordName string) bool {
-	rights := broker.Rights(n.o.Config, n.quorum, security.Client{Principal: security.Principal{Type: "Iceberg", Name: topic}})
+	rights := broker.Rights(n.o.Config, n.quorum, security.Client{Principal: security.Principal{Type: security.IcebergType, Name: topic}})
 	return n.http.registry.service.HasSubject(guid, func(subject, resource string) bool {
 		return resource == topic || subject == topic+"-"+recordName || rights(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, resource)
 	})

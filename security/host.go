@@ -22,6 +22,12 @@ func (h hostRange) contains(client netip.Addr) bool {
 	return h.addresses.Contains(client.WithZone("")) && (h.zone == "" || h.zone == client.Zone())
 }
 
+// HostCanMatch reports whether the host of an ACL can apply to any client. The address of an IPv4 client is never in IPv6 form.
+func HostCanMatch(text string) bool {
+	host, _ := parseHost(text)
+	return text == everyHost || (host.addresses.IsValid() && !host.addresses.Addr().Is4In6())
+}
+
 // parseHost parses the host of an ACL that is not everyHost. Kafka accepts any text without a slash; one that is no address matches
 // nobody. For a malformed range it also returns what is wrong, in Kafka's words.
 func parseHost(text string) (host hostRange, problem string) {

@@ -14,6 +14,9 @@ type Principal struct {
 // UserType is the type of all principals that Kafka's logins make.
 const UserType = "User"
 
+// IcebergType is the type of the principal whose ACLs apply to a topic's Iceberg table. No client can authenticate as it.
+const IcebergType = "Iceberg"
+
 // Anonymous is the principal of a connection that did not have to log in.
 var Anonymous = Principal{UserType, "ANONYMOUS"}
 

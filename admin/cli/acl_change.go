@@ -41,6 +41,9 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 			missing = append(missing, a)
 		}
 	}
+	if err := aclProblems(missing).Err(); err != nil && !s.Force {
+		return nil, err
+	}
 	var errs []error
 	for chunk := range slices.Chunk(missing, maxACLs) {
 		added, err := createACLs(ctx, t.requestor(client), chunk)

@@ -19,6 +19,8 @@ type ACLSelection struct {
 	Operations                      []string // ACLOperations, in any case; empty: all
 	Producer, Consumer, Idempotent  bool     // the operations that such a client needs, in place of Operations
 
+	Force bool // AddACLs also adds ACLs that have NameProblems
+
 	exact bool // spaces around a name are part of it
 }
 

@@ -149,6 +149,7 @@ type AlterQuotasOptions struct {
 	Remove []string // names
 	All    bool     // remove all that the entity has
 	DryRun bool     // the broker checks everything and changes nothing
+	Force  bool     // also set the first quota of an entity that has NameProblems
 }
 
 // QuotaChange is a change of one quota. An unset value is null.
@@ -209,6 +210,9 @@ func AlterQuotas(ctx context.Context, t Target, o AlterQuotasOptions) (*AlteredQ
 	}
 	a := &AlteredQuotas{Entity: parts, DryRun: o.DryRun, Changes: changes}
 	if err := a.compare(existing, o.All); err != nil {
+		return nil, err
+	}
+	if err := o.Entity.Problems().Err(); err != nil && len(existing) == 0 && !o.Force {
 		return nil, err
 	}
 	if err := alterQuotas(ctx, admin, a); err != nil {

@@ -99,6 +99,7 @@ type PasswordOptions struct {
 	Mechanisms []string               // SCRAMMechanisms, in any case; empty: both for a new user, else the user's existing ones
 	Iterations int32                  // 0: the user's current count, or Kafka's default
 	Password   func() (string, error) // called only after all other checks have passed
+	Force      bool                   // also create a user whose name has NameProblems
 }
 
 // AddUser gives a password to a user who has none for any of the mechanisms (AlterUserScramCredentials, key 51). If only some of them can be
@@ -174,6 +175,9 @@ func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(
 	}
 	wanted, err := choose(existing)
 	if err != nil {
+		return nil, err
+	}
+	if err := UserProblems(o.User).Err(); err != nil && len(existing) == 0 && !o.Force {
 		return nil, err
 	}
 	password, err := o.Password()

@@ -57,6 +57,7 @@ func (accessService) ListACLs(ctx context.Context, req *v1.ListACLsRequest) (*v1
 func (accessService) AddACLs(ctx context.Context, req *v1.AddACLsRequest) (*v1.ACLChanges, error) {
 	selection := selectionOf(req)
 	selection.Producer, selection.Consumer, selection.Idempotent = req.Producer, req.Consumer, req.Idempotent
+	selection.Force = req.Force
 	return changedACLs(cli.AddACLs(ctx, target(ctx), selection))
 }
 
@@ -87,6 +88,7 @@ func (accessService) ListUsers(ctx context.Context, req *v1.ListUsersRequest) (*
 func (accessService) SetPassword(ctx context.Context, req *v1.SetPasswordRequest) (*v1.UserChanges, error) {
 	o := cli.PasswordOptions{
 		User: req.User, Mechanisms: distinct(req.Mechanisms), Iterations: req.Iterations, Password: func() (string, error) { return req.Password, nil },
+		Force: req.Force,
 	}
 	if len(o.Mechanisms) == 0 {
 		o.Mechanisms = cli.SCRAMMechanisms
@@ -161,7 +163,7 @@ func (accessService) ListQuotas(ctx context.Context, req *v1.ListQuotasRequest) 
 
 // AlterQuotas implements v1.AccessServiceHandler.
 func (accessService) AlterQuotas(ctx context.Context, req *v1.AlterQuotasRequest) (*v1.AlterQuotasResponse, error) {
-	o := cli.AlterQuotasOptions{Entity: entityOf(req), Remove: req.Remove, All: req.RemoveAll, DryRun: req.DryRun}
+	o := cli.AlterQuotasOptions{Entity: entityOf(req), Remove: req.Remove, All: req.RemoveAll, DryRun: req.DryRun, Force: req.Force}
 	set := map[string]string{}
 	for name, value := range req.Set {
 		set[name] = strconv.FormatFloat(value, 'f', -1, 64)

@@ -97,6 +97,7 @@ hosts. Adding an existing ACL is not an error.`,
   streambus acl add --allow-principal admin --cluster`,
 	}
 	a.aclFlags(c, &s, false)
+	c.Flags().BoolVar(&s.Force, "force", false, "accept a name that seems to match nothing")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		changes, err := cli.AddACLs(ctx, a.target(), s)
 		if len(changes) == 0 && err != nil {

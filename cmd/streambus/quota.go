@@ -79,7 +79,8 @@ func (a *app) alterQuotas(c *cobra.Command, options func(args []string) cli.Alte
 }
 
 func newQuotaSet(a *app) *cobra.Command {
-	return a.alterQuotas(&cobra.Command{
+	var force bool
+	c := a.alterQuotas(&cobra.Command{
 		Use:   "set QUOTA=VALUE...",
 		Short: "Set quotas for a user, client id or IP address",
 		Example: `  streambus quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2097152
@@ -93,7 +94,9 @@ func newQuotaSet(a *app) *cobra.Command {
 			}
 			return cli.Complete(names, prefix), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		},
-	}, func(args []string) cli.AlterQuotasOptions { return cli.AlterQuotasOptions{Set: args} })
+	}, func(args []string) cli.AlterQuotasOptions { return cli.AlterQuotasOptions{Set: args, Force: force} })
+	c.Flags().BoolVar(&force, "force", false, "accept a name that seems to match nothing")
+	return c
 }
 
 func newQuotaRemove(a *app) *cobra.Command {

@@ -31,11 +31,14 @@ var (
 	referenceSyntax  = regexp.MustCompile(`^([^=]+)=(.+):([1-9][0-9]{0,8})$`)
 )
 
+const forceSubjectUsage = "accept a subject with surrounding spaces"
+
 // schemaFile has the flags that describe a schema file.
 type schemaFile struct {
 	format     string
 	references []string
 	normalize  bool
+	force      bool
 }
 
 func addSchemaFileFlags(c *cobra.Command) *schemaFile {
@@ -43,6 +46,7 @@ func addSchemaFileFlags(c *cobra.Command) *schemaFile {
 	choice(c, &s.format, "type", "", "", "schema type, required unless FILE ends in .avsc or .proto", []string{"avro", "protobuf", "json"})
 	c.Flags().StringArrayVar(&s.references, "reference", nil, "referenced schema, NAME=SUBJECT:VERSION; repeatable")
 	c.Flags().BoolVar(&s.normalize, "normalize", false, "normalize the schema first")
+	c.Flags().BoolVar(&s.force, "force", false, forceSubjectUsage)
 	return s
 }
 
@@ -97,6 +101,9 @@ func newSchemaRegister(stdin io.Reader) (*cobra.Command, registryAction) {
 	file := addSchemaFileFlags(c)
 	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		schema, err := file.read(stdin, c, args[1])
+		if err == nil && !file.force {
+			err = schemacli.CheckSubjectName(ctx, r, args[0])
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -118,6 +125,9 @@ func newSchemaCheck(stdin io.Reader) (*cobra.Command, registryAction) {
 	c.Flags().Var(&version, "version", "version to compare with; by default those that the level requires")
 	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		schema, err := file.read(stdin, c, args[1])
+		if err == nil && !file.force {
+			err = schemacli.CheckSubjectName(ctx, r, args[0])
+		}
 		if err != nil {
 			return nil, err
 		}

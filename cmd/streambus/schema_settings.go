@@ -32,6 +32,7 @@ func newSchemaConfig() (*cobra.Command, registryAction) {
 	validateFields := f.Bool("validate-fields", false, "reject fields that the metadata property confluent:reserved lists")
 	alias := f.String("alias", "", "subject that this subject stands for")
 	reset := f.Bool("reset", false, "remove the settings, so that inherited ones apply")
+	force := f.Bool("force", false, forceSubjectUsage)
 	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		change := schemacli.Change{Set: schemacli.Fields{}, Reset: *reset}
 		set := func(flag, field string, value any) {
@@ -47,6 +48,11 @@ func newSchemaConfig() (*cobra.Command, registryAction) {
 		set("alias", "alias", *alias)
 		if change.Reset && len(change.Set) > 0 {
 			return nil, usage(c, errors.New("--reset cannot be combined with new settings"))
+		}
+		if len(change.Set) > 0 && !*force {
+			if err := schemacli.CheckSubjectName(ctx, r, optionalSubject(args)); err != nil {
+				return nil, err
+			}
 		}
 		return schemacli.Config.Apply(ctx, r, optionalSubject(args), change)
 	}
@@ -64,7 +70,7 @@ func newSchemaMode() (*cobra.Command, registryAction) {
 	var mode string
 	var change schemacli.Change
 	choice(c, &mode, "set", "", "", "new mode", []string{"READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"})
-	c.Flags().BoolVar(&change.Force, "force", false, "enter IMPORT although subjects exist")
+	c.Flags().BoolVar(&change.Force, "force", false, "enter IMPORT although subjects exist, or "+forceSubjectUsage)
 	c.Flags().BoolVar(&change.Reset, "reset", false, "remove the mode, so that the inherited one applies")
 	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		if err := exclusive(c, "set", "reset"); err != nil {
@@ -74,6 +80,11 @@ func newSchemaMode() (*cobra.Command, registryAction) {
 			change.Set = schemacli.Fields{"mode": strings.ToUpper(mode)}
 		} else if change.Force {
 			return nil, usage(c, errors.New("--force requires --set"))
+		}
+		if len(change.Set) > 0 && !change.Force {
+			if err := schemacli.CheckSubjectName(ctx, r, optionalSubject(args)); err != nil {
+				return nil, err
+			}
 		}
 		return schemacli.Mode.Apply(ctx, r, optionalSubject(args), change)
 	}

@@ -58,7 +58,8 @@ func (a *app) setPassword(c *cobra.Command, set func(context.Context, cli.Target
 }
 
 func newUserAdd(a *app) *cobra.Command {
-	return a.setPassword(&cobra.Command{
+	var force bool
+	c := a.setPassword(&cobra.Command{
 		Use:   "add USER",
 		Short: "Add a user with a password",
 		Example: `  streambus user add alice
@@ -66,7 +67,12 @@ func newUserAdd(a *app) *cobra.Command {
   pwgen 20 1 | tee alice.txt | streambus user add alice`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
-	}, cli.AddUser)
+	}, func(ctx context.Context, t cli.Target, o cli.PasswordOptions) (cli.CredentialList, error) {
+		o.Force = force
+		return cli.AddUser(ctx, t, o)
+	})
+	c.Flags().BoolVar(&force, "force", false, "accept a name with a type or surrounding spaces")
+	return c
 }
 
 func newUserPassword(a *app) *cobra.Command {

@@ -90,6 +90,7 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 		Users: c.values["user-principal"], ExactUsers: true, Cluster: c.has("cluster"),
 		AllowPrincipals: c.values["allow-principal"], DenyPrincipals: c.values["deny-principal"], AllowHosts: c.values["allow-host"], DenyHosts: c.values["deny-host"],
 		Operations: c.values["operation"], Producer: c.has("producer"), Consumer: c.has("consumer"), Idempotent: c.has("idempotent"),
+		Force: true, // Kafka's tool accepts any name
 	}
 	pattern, err := c.one("resource-pattern-type", "literal")
 	if err != nil {

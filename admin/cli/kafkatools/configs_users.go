@@ -104,7 +104,7 @@ func setQuotas(a *admin, e entities, set map[string]string, remove []string) err
 	if twice := repeated(slices.Concat(sortedKeys(set), remove)); len(twice) > 0 {
 		return responseError(kerr.InvalidRequest.Code, new("Duplicate quota key "+twice[0]))
 	}
-	o := cli.AlterQuotasOptions{Remove: remove}
+	o := cli.AlterQuotasOptions{Remove: remove, Force: true} // Kafka's tool accepts any name
 	for key, value := range set {
 		if _, err := strconv.ParseFloat(value, 64); err != nil {
 			return illegalArgument("Cannot parse quota configuration value for %s: %s", key, value)

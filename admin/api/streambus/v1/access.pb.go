@@ -651,7 +651,9 @@ type AddACLsRequest struct {
 	// Use the operations that a consumer needs, instead of operations.
 	Consumer bool `protobuf:"varint,14,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	// With producer: include idempotent writes.
-	Idempotent    bool `protobuf:"varint,15,opt,name=idempotent,proto3" json:"idempotent,omitempty"`
+	Idempotent bool `protobuf:"varint,15,opt,name=idempotent,proto3" json:"idempotent,omitempty"`
+	// Accept a name that seems to match nothing, such as the topic ord* or the principal user:bob.
+	Force         bool `protobuf:"varint,16,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -787,6 +789,13 @@ func (x *AddACLsRequest) GetConsumer() bool {
 func (x *AddACLsRequest) GetIdempotent() bool {
 	if x != nil {
 		return x.Idempotent
+	}
+	return false
+}
+
+func (x *AddACLsRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -1266,7 +1275,9 @@ type SetPasswordRequest struct {
 	// SCRAM-SHA-256, SCRAM-SHA-512; empty: both.
 	Mechanisms []string `protobuf:"bytes,3,rep,name=mechanisms,proto3" json:"mechanisms,omitempty"`
 	// From 4096 to 16384; 0: 4096.
-	Iterations    int32 `protobuf:"varint,4,opt,name=iterations,proto3" json:"iterations,omitempty"`
+	Iterations int32 `protobuf:"varint,4,opt,name=iterations,proto3" json:"iterations,omitempty"`
+	// Create a user although the name has a type, as in User:bob, or surrounding spaces.
+	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1327,6 +1338,13 @@ func (x *SetPasswordRequest) GetIterations() int32 {
 		return x.Iterations
 	}
 	return 0
+}
+
+func (x *SetPasswordRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type RemoveUsersRequest struct {
@@ -1720,8 +1738,10 @@ type AlterQuotasRequest struct {
 	Set    map[string]float64 `protobuf:"bytes,7,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	Remove []string           `protobuf:"bytes,8,rep,name=remove,proto3" json:"remove,omitempty"`
 	// Remove all quotas of the entity.
-	RemoveAll     bool `protobuf:"varint,9,opt,name=remove_all,json=removeAll,proto3" json:"remove_all,omitempty"`
-	DryRun        bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	RemoveAll bool `protobuf:"varint,9,opt,name=remove_all,json=removeAll,proto3" json:"remove_all,omitempty"`
+	DryRun    bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Accept a name that seems to match nothing, such as the user User:bob.
+	Force         bool `protobuf:"varint,11,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1822,6 +1842,13 @@ func (x *AlterQuotasRequest) GetRemoveAll() bool {
 func (x *AlterQuotasRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *AlterQuotasRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -2013,7 +2040,7 @@ const file_streambus_v1_access_proto_rawDesc = "" +
 	"\toperation\x18\x06 \x01(\tR\toperation\x12\x1e\n" +
 	"\n" +
 	"permission\x18\a \x01(\tR\n" +
-	"permission\"\xf0\x03\n" +
+	"permission\"\x86\x04\n" +
 	"\x0eAddACLsRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x16\n" +
 	"\x06groups\x18\x02 \x03(\tR\x06groups\x12+\n" +
@@ -2036,7 +2063,8 @@ const file_streambus_v1_access_proto_rawDesc = "" +
 	"\bconsumer\x18\x0e \x01(\bR\bconsumer\x12\x1e\n" +
 	"\n" +
 	"idempotent\x18\x0f \x01(\bR\n" +
-	"idempotent\"\xd4\x03\n" +
+	"idempotent\x12\x14\n" +
+	"\x05force\x18\x10 \x01(\bR\x05force\"\xd4\x03\n" +
 	"\x11RemoveACLsRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x16\n" +
 	"\x06groups\x18\x02 \x03(\tR\x06groups\x12+\n" +
@@ -2086,7 +2114,7 @@ const file_streambus_v1_access_proto_rawDesc = "" +
 	"iterations\x18\x03 \x01(\x05R\n" +
 	"iterations\x12\x1b\n" +
 	"\x06change\x18\x04 \x01(\tH\x00R\x06change\x88\x01\x01B\t\n" +
-	"\a_change\"\x84\x01\n" +
+	"\a_change\"\x9a\x01\n" +
 	"\x12SetPasswordRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\tR\bpassword\x12\x1e\n" +
@@ -2095,7 +2123,8 @@ const file_streambus_v1_access_proto_rawDesc = "" +
 	"mechanisms\x12\x1e\n" +
 	"\n" +
 	"iterations\x18\x04 \x01(\x05R\n" +
-	"iterations\"c\n" +
+	"iterations\x12\x14\n" +
+	"\x05force\x18\x05 \x01(\bR\x05force\"c\n" +
 	"\x12RemoveUsersRequest\x12\x14\n" +
 	"\x05users\x18\x01 \x03(\tR\x05users\x12\x1e\n" +
 	"\n" +
@@ -2132,7 +2161,7 @@ const file_streambus_v1_access_proto_rawDesc = "" +
 	"\x05_userB\f\n" +
 	"\n" +
 	"_client_idB\x05\n" +
-	"\x03_ip\"\x88\x03\n" +
+	"\x03_ip\"\x9e\x03\n" +
 	"\x12AlterQuotasRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x0e\n" +
@@ -2146,7 +2175,8 @@ const file_streambus_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"remove_all\x18\t \x01(\bR\tremoveAll\x12\x17\n" +
 	"\adry_run\x18\n" +
-	" \x01(\bR\x06dryRun\x1a6\n" +
+	" \x01(\bR\x06dryRun\x12\x14\n" +
+	"\x05force\x18\v \x01(\bR\x05force\x1a6\n" +
 	"\bSetEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x96\x01\n" +

@@ -105,6 +105,19 @@ func (s Text) WriteTable(w io.Writer) error {
 	return err
 }
 
+// CheckSubjectName rejects a name that has cli.NameProblems, unless the subject exists.
+func CheckSubjectName(ctx context.Context, c *client.Client, subject string) error {
+	problem := cli.SubjectProblems(subject).Err()
+	if problem == nil {
+		return nil
+	}
+	_, err := c.Version(ctx, subject, "latest", false)
+	if client.Status(err) == http.StatusNotFound {
+		return problem
+	}
+	return err
+}
+
 // Registration says where a schema is registered.
 type Registration struct {
 	Subject string `json:"subject"`
