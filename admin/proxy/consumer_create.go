@@ -131,12 +131,9 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 	if err := s.consumers.add(one.key, one); err != nil {
 		return nil, err
 	}
-	base := url.URL{Scheme: "http", Host: r.Host, Path: "/consumers/" + group + "/instances/" + name}
+	base := url.URL{Scheme: rpc.Scheme(r), Host: r.Host, Path: "/consumers/" + group + "/instances/" + name}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && r.Host == "" {
 		base.Host = local.String()
-	}
-	if r.TLS != nil {
-		base.Scheme = "https"
 	}
 	base.RawPath = "/consumers/" + url.PathEscape(group) + "/instances/" + url.PathEscape(name)
 	return map[string]string{"instance_id": name, "base_uri": base.String()}, nil

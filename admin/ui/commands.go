@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/streambus/streambus/admin/api"
+	"github.com/streambus/streambus/admin/rpc"
 )
 
 // positional marks a user-supplied argument of a command, such as a group name.
@@ -47,10 +48,7 @@ type shell struct {
 }
 
 func newShell(r *http.Request, user string, o *Options) shell {
-	s := shell{url: "http://" + r.Host, user: user, builtInRegistry: o.Schemas != nil && o.Schemas.BuiltIn()}
-	if r.TLS != nil {
-		s.url = "https://" + r.Host
-	}
+	s := shell{url: rpc.Scheme(r) + "://" + r.Host, user: user, builtInRegistry: o.Schemas != nil && o.Schemas.BuiltIn()}
 	if o.Address != nil {
 		s.bootstrap = o.Address()
 	}

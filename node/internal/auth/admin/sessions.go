@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/security"
 )
 
@@ -99,7 +100,7 @@ func (s *Sessions) add(id sessionID, verified verifiedLogin, lifetime time.Durat
 
 // ExpiredCookie returns the cookie that removes a session's cookie from the browser.
 func (s *Sessions) ExpiredCookie(r *http.Request) *http.Cookie {
-	return &http.Cookie{Name: s.cookieName, Path: "/", MaxAge: -1, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode}
+	return &http.Cookie{Name: s.cookieName, Path: "/", MaxAge: -1, HttpOnly: true, Secure: rpc.Scheme(r) == "https", SameSite: http.SameSiteLaxMode}
 }
 
 // End ends the session of a request, if it has one, for all copies of its cookie.
