@@ -178,7 +178,7 @@ func New(o Options) *Server {
 			mux.Handle(spec.Procedure, withGRPCWeb(g, spec.StreamType == connect.StreamTypeBidi))
 		}
 		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession, Plans: ledger,
-			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn, IcebergCatalog: o.Iceberg != nil})
+			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn, IcebergCatalog: o.Iceberg != nil, Rights: o.API.Rights})
 		mux.Handle(icebergrest.Prefix+"/", newIcebergHandler(&o))
 		mux.Handle("/", newGuard(&o, o.Login, console))
 	}

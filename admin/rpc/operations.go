@@ -8,6 +8,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 // ListOperations implements v1.AccessServiceHandler. A user without permissions gets empty lists, not an error. The Kafka protocol reports
@@ -48,6 +49,9 @@ func (a accessService) ListOperations(ctx context.Context, req *v1.ListOperation
 	}
 	return resp, nil
 }
+
+// Rights returns Options.Rights for a client. Unlike ListOperations, it needs no broker.
+func (s *Server) Rights(client security.Client) Rights { return s.o.Rights(client) }
 
 // operations returns the authorized operations on a resource.
 func operations(may Rights, on kmsg.ACLResourceType, name string) []string {

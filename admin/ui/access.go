@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/rpc"
@@ -14,7 +16,17 @@ import (
 // access starts a page about ACLs, users or quotas.
 func (v *visit) access(title string) {
 	v.Title = title
-	v.Tabs = []link{{"ACLs", "/access"}, {"Users", "/access/users"}, {"Quotas", "/access/quotas"}}
+	v.Tabs = v.accessTabs()
+}
+
+func (v *visit) accessTabs() (tabs []link) {
+	if v.mayOnCluster(kmsg.ACLOperationDescribe) {
+		tabs = []link{{"ACLs", "/access"}, {"Users", "/access/users"}}
+	}
+	if v.mayOnCluster(kmsg.ACLOperationDescribeConfigs) {
+		tabs = append(tabs, link{"Quotas", "/access/quotas"})
+	}
+	return tabs
 }
 
 // aclResources are the kinds of resources, as ACLs name them.
@@ -107,8 +119,8 @@ func aclCells(a cli.ACL) []cell {
 		permission = badge(bad, "Deny")
 	}
 	return []cell{
-		text(exactName(a.Principal)), permission, text(a.Operation), text(sourceName(a.ResourceType)), text(exactName(a.ResourceName)),
-		text(strings.ToLower(a.PatternType)), text(exactName(a.Host)),
+		withProblems(text(exactName(a.Principal)), cli.PrincipalProblems(a.Principal)), permission, text(a.Operation), text(sourceName(a.ResourceType)),
+		withProblems(text(exactName(a.ResourceName)), a.ResourceProblems()), text(strings.ToLower(a.PatternType)), withProblems(text(exactName(a.Host)), cli.HostProblems(a.Host)),
 	}
 }
 
@@ -177,7 +189,9 @@ func addACL(v *visit) (*plan, error) {
 	}
 	a := added[0]
 	v.add("").Table = aclTable(a)
-	v.Command = aclCommand("add", a)
+	problems := a.Problems()
+	r.Force = len(problems) > 0
+	v.Command = aclCommand("add", a, when(r.Force, "--force")...)
 	v.Curl = v.shell.curlJSON("POST", "/v1/acls", r)
 	p := &plan{
 		button: "Add ACL", additive: a.Permission == "ALLOW", denied: !v.allowed().withCluster("ALTER"), editor: &part{Heading: "Edit", Folded: true, Form: v.aclForm()},
@@ -187,8 +201,9 @@ func addACL(v *visit) (*plan, error) {
 	if p.denied {
 		return p, nil
 	}
+	v.warnOfNames(p, problems)
 	err = v.previewSoleACL(p, a, false)
-	if err == nil && a.Permission == "DENY" {
+	if err == nil && a.Permission == "DENY" && len(problems) == 0 {
 		err = v.previewDenial(p, a)
 	}
 	return p, err
@@ -228,12 +243,12 @@ func removeACL(v *visit) (*plan, error) {
 	return p, v.previewSoleACL(p, a, true)
 }
 
-func aclCommand(verb string, a cli.ACL) string {
+func aclCommand(verb string, a cli.ACL, options ...string) string {
 	resource := []string{"--cluster"}
 	if a.ResourceType != "CLUSTER" {
 		flag := map[string]string{"TOPIC": "--topic", "GROUP": "--group", "TRANSACTIONAL_ID": "--transactional-id", "DELEGATION_TOKEN": "--delegation-token", "USER": "--user-principal"}
 		resource = flags(flag[a.ResourceType], a.ResourceName, "--resource-pattern-type", strings.ToLower(a.PatternType))
 	}
 	side := "--" + strings.ToLower(a.Permission)
-	return command(slices.Concat([]string{"acl", verb}, resource, flags(side+"-principal", a.Principal, side+"-host", a.Host, "--operation", a.Operation))...)
+	return command(slices.Concat([]string{"acl", verb}, resource, flags(side+"-principal", a.Principal, side+"-host", a.Host, "--operation", a.Operation), options)...)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/admin/cli"
 )
 
-// aclsOfType lists all ACLs for a type of resource.
-func (v *visit) aclsOfType(resourceType string) (list []cli.ACL, err error) {
+// listACLs lists all ACLs for a type of resource, or for every type if that is empty.
+func (v *visit) listACLs(resourceType string) (list []cli.ACL, err error) {
 	request := &v1.ListACLsRequest{PageSize: maxNames}
 	for {
 		found, err := invoke[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
@@ -19,7 +19,7 @@ func (v *visit) aclsOfType(resourceType string) (list []cli.ACL, err error) {
 			return nil, err
 		}
 		for _, a := range found.Acls {
-			if a.ResourceType == resourceType {
+			if resourceType == "" || a.ResourceType == resourceType {
 				list = append(list, aclOf(a))
 			}
 		}
@@ -51,12 +51,16 @@ func (v *visit) allowEveryoneClause() string {
 }
 
 // previewSoleACL warns if a resource gets its first ACL or loses its last, which changes every user's access under allowEveryone.
+// That holds even if the principal or the host matches no client.
 func (v *visit) previewSoleACL(p *plan, a cli.ACL, removing bool) error {
+	if len(a.ResourceProblems()) > 0 {
+		return nil
+	}
 	clause := v.allowEveryoneClause()
 	if clause == "" {
 		return nil
 	}
-	existing, err := v.aclsOfType(a.ResourceType)
+	existing, err := v.listACLs(a.ResourceType)
 	if err != nil || slices.ContainsFunc(existing, func(other cli.ACL) bool { return coversName(other, a) && (other != a || !removing) }) {
 		return err
 	}
@@ -73,7 +77,7 @@ func (v *visit) previewSoleACL(p *plan, a cli.ACL, removing bool) error {
 
 // previewDenial lists the ALLOW ACLs that a new DENY overrides, and so the principals that lose access.
 func (v *visit) previewDenial(p *plan, deny cli.ACL) error {
-	existing, err := v.aclsOfType(deny.ResourceType)
+	existing, err := v.listACLs(deny.ResourceType)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func brokers(v *visit) error {
 	c := loadCluster(v)
 	calls.wait()
 	v.add("").Stats = []stat{
-		{"Nodes up", c.nodesUp()}, {"Active controller", c.controller()}, {"Cluster ID", orDash(cmp.Or(c.health.GetClusterId(), c.description.GetClusterId()))},
+		c.nodesUp(), {"Active controller", c.controller()}, {"Cluster ID", orDash(cmp.Or(c.health.GetClusterId(), c.description.GetClusterId()))},
 	}
 	v.add("").Findings = findingsOf(c.health.GetFindings(), "node_unreachable", "quorum_lost", "quorum_degraded", "too_few_voters", "reassignment_stalled", "upgrade_unfinished")
 	nodes := c.nodeList()

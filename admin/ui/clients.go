@@ -234,7 +234,7 @@ func errorCells(e *v1.ClientError) []cell {
 	if e.ResourceType != "" {
 		resource = text(e.ResourceType + " " + exactName(e.Resource))
 	}
-	return []cell{{Text: e.Code, Class: "whole", Note: e.Api}, resource, text(e.Reason), number(e.Count), agoCell(e.AgeMs)}
+	return []cell{{Text: e.Code, Class: "whole", Note: e.Api}, resource, {Text: e.Reason, Class: "long"}, number(e.Count), agoCell(e.AgeMs)}
 }
 
 func clientPage(c *v1.Client) string {
@@ -242,7 +242,7 @@ func clientPage(c *v1.Client) string {
 }
 
 func clientName(c *v1.Client) cell {
-	return cell{Text: clientlist.Label(c.Id, c.OtherIds), To: clientPage(c), Note: strings.Join(c.Software, ", ")}
+	return cell{Text: clientlist.Label(c.Id, c.OtherIds), To: clientPage(c), Class: "long", Note: strings.Join(c.Software, ", ")}
 }
 
 func hostCell(c *v1.Client) cell {

@@ -49,33 +49,49 @@ func loadCluster(v *visit) *clusterView {
 
 func (c *clusterView) complete() bool { return len(c.gaps) == 0 }
 
+// restricted reports whether the user lacks DESCRIBE on the cluster. The description then has only the brokers, and the user's topics.
+func (c *clusterView) restricted() bool { return denied(c.healthErr) }
+
+// hidesTopics reports whether the description omits topics that the user may not describe. The health report counts their replicas.
+func (c *clusterView) hidesTopics() bool {
+	var replicas int32
+	for _, n := range c.health.GetNodes() {
+		replicas += n.Replicas
+	}
+	return c.restricted() || replicas > c.description.GetTotals().GetReplicas()
+}
+
 func (c *clusterView) controller() cell {
 	switch {
 	case c.health != nil:
 		return node(c.health.Controller)
-	case c.description != nil:
+	case c.description != nil && c.description.Controller >= 0:
 		return node(c.description.Controller)
 	}
 	return text("–")
 }
 
-func (c *clusterView) nodesUp() cell {
+func (c *clusterView) nodesUp() stat {
 	up := 0
 	for _, n := range c.nodes {
 		if n.state().Badge == good {
 			up++
 		}
 	}
-	if up < len(c.nodes) {
-		return cell{Text: fraction(up, len(c.nodes)), Class: "bad"}
+	s := stat{"Nodes up", text(fraction(up, len(c.nodes)))}
+	if c.restricted() {
+		s.Label = "Brokers up"
 	}
-	return text(fraction(up, len(c.nodes)))
+	if up < len(c.nodes) {
+		s.Value.Class = "bad"
+	}
+	return s
 }
 
 // totals includes internal topics. Values that could not be determined are shown as unknown, not as 0.
 func (c *clusterView) totals() []stat {
 	topics, partitions, bytes := text("–"), text("–"), text("–")
-	if t := c.description.GetTotals(); c.complete() || t.GetTopics() > 0 {
+	if t := c.description.GetTotals(); !c.hidesTopics() && (c.complete() || t.GetTopics() > 0) {
 		topics, partitions = number(t.GetTopics()), number(t.GetPartitions())
 	}
 	if c.complete() {
@@ -85,7 +101,7 @@ func (c *clusterView) totals() []stat {
 		}
 	}
 	return []stat{
-		{"Nodes up", c.nodesUp()}, {"Topics (with internal)", topics}, {"Partitions", partitions},
+		c.nodesUp(), {"Topics (with internal)", topics}, {"Partitions", partitions},
 		{"Under-replicated", c.partitionsWith("under_replicated")}, {"Offline", c.partitionsWith("partition_offline")}, {"Size of all replicas", bytes},
 	}
 }
@@ -108,9 +124,14 @@ func (c *clusterView) nodeList() *part {
 	p.Table = &table{Class: "nodes", Head: head("Node", "State", "Roles", "Address", "Rack", "Version", "Leaders#", "Replicas#", "Size#", "Disk#"), Empty: "No node responded."}
 	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
 		n := c.nodes[id]
+		name, roles := nodeLink(id), n.roles()
 		leaders, replicas := n.partitions()
+		if c.restricted() {
+			name.To = ""
+			roles, leaders, replicas = orDash(""), optional(nil), optional(nil)
+		}
 		p.Table.Rows = append(p.Table.Rows, []cell{
-			nodeLink(id), n.state(), n.roles(), text(cmp.Or(n.description.GetAddress(), "–")), orDash(n.description.GetRack()), orDash(n.health.GetVersion()),
+			name, n.state(), roles, text(cmp.Or(n.description.GetAddress(), "–")), orDash(n.description.GetRack()), orDash(n.health.GetVersion()),
 			leaders, replicas, n.size(), n.fullestDisk(),
 		})
 	}

@@ -52,7 +52,7 @@ func (v *visit) configs(kind, name string) error {
 		others.Table = &table{Head: head("Name", "Value"), Empty: "None."}
 		var asDefault [][]cell
 		for _, c := range r.Configs {
-			if !strings.Contains(c.Name, v.get("filter")) {
+			if !v.matchesFilter(c.Name) {
 				continue
 			}
 			label := cell{Text: c.Name, Detail: aboutConfig(c)}

@@ -4,22 +4,37 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// configKinds are the kinds of resources that the page offers. Topics have a page of their own, too.
-var configKinds = []string{"broker", "broker-logger", "topic", "group", "client-metrics"}
+// configKinds returns the kinds of resources whose configs the user may see. Topics have a page of their own, too.
+func (v *visit) configKinds() []string {
+	cluster := v.mayOnCluster(kmsg.ACLOperationDescribeConfigs)
+	return slices.Concat(when(cluster, "broker", "broker-logger"), when(v.mayDescribeConfigs(kmsg.ACLResourceTypeTopic, ""), "topic"),
+		when(v.mayDescribeConfigs(kmsg.ACLResourceTypeGroup, ""), "group"), when(cluster, "client-metrics"))
+}
+
+// matchesFilter reports whether a name contains the page's search text, in any case.
+func (v *visit) matchesFilter(name string) bool {
+	return strings.Contains(strings.ToLower(name), strings.ToLower(v.get("filter")))
+}
 
 // configsPage shows the configs of a resource, or those of two side by side.
 func configsPage(v *visit) error {
 	v.Title = "Configs"
 	kind, name, other := v.get("kind"), v.get("name"), v.get("other")
+	kinds := v.configKinds()
+	if len(kinds) == 0 {
+		kinds = []string{"broker"} // whose error names the missing permission
+	}
 	if kind == "" {
-		kind = configKinds[0]
+		kind = kinds[0]
 	}
 	choose := v.add("")
 	choose.Form = &form{To: "/configs", Button: "Apply", Fields: []field{
-		{Name: "kind", Label: "Resource type", Kind: "choice", Value: kind, Choices: configKinds},
+		{Name: "kind", Label: "Resource type", Kind: "choice", Value: kind, Choices: kinds},
 		{Name: "name", Label: "Name or broker ID", Value: name, Hint: "Cluster default"},
 		{Name: "other", Label: "Compare with", Value: other, Hint: "Optional"},
 		{Name: "filter", Label: "Search", Kind: "search", Live: true, Value: v.get("filter")},
@@ -56,7 +71,7 @@ func effectiveConfigs(v *visit) error {
 	for _, c := range brokers[0].Configs {
 		row := []cell{{Text: c.Name, Detail: aboutConfig(c)}, configCell(c.Name, configValue(c)), orDash(sourceName(c.Source))}
 		switch {
-		case !strings.Contains(c.Name, v.get("filter")):
+		case !v.matchesFilter(c.Name):
 		case c.Source == defaultSource:
 			defaults = append(defaults, row)
 		default:
@@ -88,6 +103,9 @@ func (v *visit) compareConfigs(kind, name, other string) error {
 		return text("–")
 	}
 	for _, d := range diff.Differences {
+		if !v.matchesFilter(d.Name) {
+			continue
+		}
 		list.Table.Rows = append(list.Table.Rows, []cell{text(d.Name), side(d.Name, d.Left, d.Sensitive), side(d.Name, d.Right, d.Sensitive)})
 	}
 	return nil

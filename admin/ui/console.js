@@ -577,12 +577,14 @@ function enhance(root) {
   all("table", root).forEach(showSelection);
 }
 
-// jump asks for the name of a topic, group or node, and goes there.
+// jump asks for the name of a topic, group, user or page, and goes there.
 const places = [["/v1/topics", "topics", (t) => t.name, (n) => "/topics/" + encodeURIComponent(n), "topic"],
   ["/v1/groups", "groups", (g) => g.group, (n) => "/group?name=" + encodeURIComponent(n), "group"]];
 function jump() {
   const dialog = make("dialog", "", { ariaLabel: "Go to" });
-  const input = make("input", "", { type: "search", ariaLabel: "Topic, group or page", placeholder: "Topic, group or page" });
+  const hint = "Topic, group, user, principal or page";
+  const input = make("input", "", { type: "search", ariaLabel: hint, placeholder: hint });
+  const access = fetch("/access/places").then((answer) => answer.json()).catch(() => []);
   const list = make("ul", "");
   let asked = 0;
   const show = async () => {
@@ -593,10 +595,13 @@ function jump() {
       const answer = await fetch(path + "?" + new URLSearchParams({ filter: text, pageSize: 8 }));
       return answer.ok ? ((await answer.json())[field] || []).map((one) => [name(one), to(name(one)), kind]) : [];
     }));
+    if (text !== "") {
+      found.push(...(await access).filter(([label]) => label.toLowerCase().includes(text.toLowerCase())));
+    }
     if (number !== asked) {
       return;
     }
-    list.replaceChildren(...lists.flat().concat(found).slice(0, 12).map(([label, href, kind]) => {
+    list.replaceChildren(...lists.flat().concat(found.slice(0, 12)).map(([label, href, kind]) => {
       const item = make("li", "");
       const link = make("a", label, { href });
       link.append(make("span", kind));
@@ -627,7 +632,7 @@ function jump() {
 function help() {
   const dialog = make("dialog", "", { ariaLabel: "Keyboard shortcuts" });
   const list = make("dl", "");
-  for (const [key, what] of [["/", "filter"], ["Ctrl K", "go to a topic, group or page"], ["j, k", "next and previous row"], ["Enter", "open row"], ["x", "select row"], ["?", "show shortcuts"], ["Esc", "close"]]) {
+  for (const [key, what] of [["/", "filter"], ["Ctrl K", "go to a topic, group, user or page"], ["j, k", "next and previous row"], ["Enter", "open row"], ["x", "select row"], ["?", "show shortcuts"], ["Esc", "close"]]) {
     list.append(make("dt", key), make("dd", what));
   }
   dialog.append(list);

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
@@ -40,7 +42,8 @@ func groups(v *visit) error {
 		if g.Members != nil {
 			members = number(*g.Members)
 		}
-		list.Table.addRow(cell{Text: exactName(g.Group), To: groupPage(g.Group)}, diagnosisBadge(g.Diagnosis), text(g.Type), text(g.State), members, node(g.Coordinator),
+		details := linkIf(v.rights(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup, g.Group), groupPage(g.Group))
+		list.Table.addRow(cell{Text: exactName(g.Group), To: details}, diagnosisBadge(g.Diagnosis), text(g.Type), text(g.State), members, node(g.Coordinator),
 			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(latest[seriesName{"lag.seconds", g.Group}], g),
 			cell{Plot: lines[seriesName{"lag.records", g.Group}], Class: "number"})
 	}

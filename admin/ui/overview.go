@@ -24,7 +24,7 @@ func overview(v *visit) error {
 	}
 
 	v.include(&part{Banner: healthBanner(c.health, c.healthErr), Findings: findingsOf(c.health.GetFindings())}, &part{Stats: c.totals()})
-	if c.complete() && c.description.GetTotals().GetTopics() == 0 {
+	if c.complete() && !c.hidesTopics() && c.description.GetTotals().GetTopics() == 0 {
 		v.add("").Notice = &notice{Title: "No topics yet", Text: "Create a topic, then produce and consume records here or with any Kafka client.", Link: link{"Go to topics", "/topics"}}
 	}
 	v.include(charts, c.nodeList(), changes)

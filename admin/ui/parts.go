@@ -15,6 +15,7 @@ type page struct {
 	Path    string // of the request
 	User    string // empty if no authentication was required
 	Bare    bool   // without the menu
+	Menu    []entry
 	Errors  []string
 	Done    string // names the change that has led to this page
 	Outage  *line  // names the brokers that are not serving
@@ -175,6 +176,7 @@ type cell struct {
 	Detail   string // shown when the cell is opened
 	Badge    tone   // shows the text as a badge
 	Note     string // secondary text
+	Label    string // the column's heading, for a phone; see table.LabeledRows
 	Sort     string // of a heading: ascending or descending
 	Plot     *plot
 	Meter    *meter
@@ -228,6 +230,22 @@ func (t *table) addRow(cells ...cell) {
 		cells = append(cells, cell{Text: "–", Class: h.Class})
 	}
 	t.Rows = append(t.Rows, cells)
+}
+
+// maxPhoneColumns is the number of columns with names that fit on a phone.
+const maxPhoneColumns = 2
+
+// LabeledRows returns the rows. In a wide table, each cell gets its heading, with which a phone shows the row as a card. Tables that the
+// style sheet lays out by their class need none.
+func (t *table) LabeledRows() [][]cell {
+	if len(t.Head) > maxPhoneColumns && !slices.Contains([]string{"topics", "groups", "records", "audit"}, t.Class) {
+		for _, row := range t.Rows {
+			for i := range min(len(row), len(t.Head)) {
+				row[i].Label = t.Head[i].Text
+			}
+		}
+	}
+	return t.Rows
 }
 
 // sortable turns headings into links that sort the table. orders maps a heading to the orderBy of its first click; a second click reverses it.

@@ -52,6 +52,10 @@ func records(v *visit) error {
 	if may.with(name, "WRITE") {
 		v.include(v.newRecordEditor(t, s))
 	}
+	if denied(err) {
+		v.add("").addLine("empty", link{"Showing records needs the READ permission on the topic.", ""})
+		return nil
+	}
 	v.recordsForm(request, partitionChoices(t))
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/internal/schema/formats"
@@ -136,12 +137,12 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (*plan, error)
 	result := v.add("")
 	if planned.Version > 0 && planned.Version <= latest.Version {
 		result.Banner = &banner{warn, "Already registered", fmt.Sprintf("This is version %d of %s. Registering it again would change nothing, and version %d would remain the latest.",
-			planned.Version, subject, latest.Version)}
+			planned.Version, exactName(subject), latest.Version)}
 		return nil, nil
 	}
-	result.Banner = &banner{good, "Compatible", "Checked against " + subject + " at level " + compatibility(ctx, v.Registry, subject).Text + "."}
+	result.Banner = &banner{good, "Compatible", "Checked against " + exactName(subject) + " at level " + compatibility(ctx, v.Registry, subject).Text + "."}
 	if latest.Version == 0 {
-		result.Banner = &banner{good, "Valid", "This will be the first version of " + subject + "."}
+		result.Banner = &banner{good, "Valid", "This will be the first version of " + exactName(subject) + "."}
 		result.Code = strings.Join(schema.lines(), "\n")
 	} else {
 		v.add(fmt.Sprintf("Changes from version %d", latest.Version)).Diff = foldUnchanged(diffLines(
@@ -159,15 +160,19 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (*plan, error)
 		return nil, nil
 	}
 	v.Command, v.Curl = v.shell.schemaFooter("register", subject, versionsPath(subject), schema)
-	return &plan{
+	p := &plan{
 		button: "Register schema", additive: true, denied: !may("WRITE") || rejection != nil, depends: dependencies{}.on("the latest version", latest.Version, latest.Text),
 		apply: func(ctx context.Context) error {
 			registered, err := callRegistry[schemaVersion](ctx, v.Registry, http.MethodPost, versionsPath(subject), schema)
 			v.outcome.Next = subjectPage(subject, fmt.Sprint(registered.Version))
-			v.outcome.Done = fmt.Sprintf("Version %d of %s registered", registered.Version, subject)
+			v.outcome.Done = fmt.Sprintf("Version %d of %s registered", registered.Version, exactName(subject))
 			return err
 		},
-	}, nil
+	}
+	if latest.Version == 0 {
+		v.warnOfNames(p, cli.SubjectProblems(subject))
+	}
+	return p, nil
 }
 
 func (s shell) schemaFooter(verb, subject, path string, schema *schemaVersion) (line, curl string) {

@@ -100,7 +100,7 @@ func configureSchema(v *visit) (*plan, error) {
 	preview := v.add("")
 	preview.addLine("", link{effect, ""})
 	preview.Table = &table{Head: head("Subject", "Current level", "New level")}
-	preview.Table.addRow(text(cmp.Or(subject, "All without a level of their own")), current, text(level))
+	preview.Table.addRow(text(cmp.Or(exactName(subject), "All without a level of their own")), current, text(level))
 	v.Command = v.shell.schemaCommand(append([]string{"config", flag}, when(subject != "", positional(subject))...)...)
 	v.Curl = v.shell.registryCurl(method, configPath(subject), body)
 	return p, nil
@@ -146,7 +146,7 @@ func deleteSchema(v *visit) (*plan, error) {
 		return nil, err
 	}
 	preview := v.add("")
-	preview.addLine("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", subject, ids(deleted)), ""})
+	preview.addLine("", link{fmt.Sprintf("These versions of %s will be soft-deleted: %s.", exactName(subject), ids(deleted)), ""})
 	preview.addLine("faint", link{"Consumers can still read existing records. Producers that look up these versions will fail, unless they register them again.", ""})
 	v.Command = v.shell.schemaCommand(words...)
 	v.Curl = v.shell.registryCurl(http.MethodDelete, path, nil)

@@ -67,12 +67,11 @@ func subjects(v *visit) error {
 	if err != nil {
 		return err
 	}
-	filter := strings.ToLower(v.get("filter"))
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(strings.ToLower(name), filter) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !v.matchesFilter(name) })
 	t := &table{Head: head("Subject", "Format", "Compatibility", "Latest version#", "Schema ID#"), Empty: "No subjects found."}
 	v.add("").Table = t
 	for _, name := range currentPage(v, t, names) {
-		label := cell{Text: name, To: subjectPage(name, "")}
+		label := cell{Text: exactName(name), To: subjectPage(name, "")}
 		switch latest, err := queryRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+"/latest"); {
 		case err == nil:
 			t.addRow(label, latest.format(), compatibility(ctx, v.Registry, name), number(latest.Version), numeric(fmt.Sprint(latest.ID)))
@@ -109,7 +108,7 @@ func subject(v *visit) error {
 		v.redirectTo = "/schemas"
 		return nil
 	}
-	v.Title = name
+	v.Title = exactName(name)
 	v.Parent = link{"Schemas", "/schemas"}
 	path := versionsPath(name) + client.Path(cmp.Or(v.get("version"), "latest"))
 	ctx := v.r.Context()
@@ -165,7 +164,7 @@ func (s *schemaVersion) referenceList() *part {
 	}
 	t := &table{Head: head("Name", "Subject", "Version#")}
 	for _, r := range s.Source().References {
-		t.addRow(text(r.Name), cell{Text: r.Subject, To: subjectPage(r.Subject, fmt.Sprint(r.Version))}, number(r.Version))
+		t.addRow(text(r.Name), cell{Text: exactName(r.Subject), To: subjectPage(r.Subject, fmt.Sprint(r.Version))}, number(r.Version))
 	}
 	return &part{Heading: fmt.Sprintf("References of version %d", s.Version), Table: t}
 }

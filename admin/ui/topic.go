@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
 )
@@ -23,7 +25,10 @@ func (v *visit) topic() string {
 	v.Parent = link{"Topics", "/topics"}
 	v.Tabs = []link{
 		{"Records", topicPage(name, "")}, {"Partitions", topicPage(name, "/partitions")}, {"Clients", topicPage(name, "/clients")},
-		{"Consumer groups", topicPage(name, "/groups")}, {"Configs", topicPage(name, "/configs")},
+		{"Consumer groups", topicPage(name, "/groups")},
+	}
+	if v.mayDescribeConfigs(kmsg.ACLResourceTypeTopic, name) {
+		v.Tabs = append(v.Tabs, link{"Configs", topicPage(name, "/configs")})
 	}
 	if v.Registry != nil {
 		v.Tabs = append(v.Tabs, link{"Schema", topicPage(name, "/schema")})
@@ -83,13 +88,19 @@ func partitions(v *visit) error {
 			isr.Badge = warn
 		}
 		var lagging []string
+		unknown := len(p.ReplicaStates) == 0
 		for _, r := range p.ReplicaStates {
 			switch {
 			case r.Offline:
 				lagging = append(lagging, fmt.Sprintf("broker %d: offline", r.Broker))
 			case r.GetLag() > 0:
 				lagging = append(lagging, fmt.Sprintf("broker %d: %s", r.Broker, grouped(r.GetLag())))
+			case r.Lag == nil:
+				unknown = true
 			}
+		}
+		if unknown && len(lagging) == 0 {
+			lagging = []string{"–"}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
 			{Text: grouped(int64(p.Partition)), To: buildURL(topicPage(name, ""), "partition", fmt.Sprint(p.Partition)), Class: "number"},

@@ -6,13 +6,18 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
 )
 
 func (v *visit) transactions(title string) {
 	v.Title = title
-	v.Tabs = []link{{"Transactional IDs", "/transactions"}, {"Hanging", "/transactions/hanging"}}
+	v.Tabs = []link{{"Transactional IDs", "/transactions"}}
+	if v.rights(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "") {
+		v.Tabs = append(v.Tabs, link{"Hanging", "/transactions/hanging"})
+	}
 }
 
 // transactions shows a page of transactional ids and their open transactions.

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"connectrpc.com/connect/v2"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/plans"
@@ -21,6 +22,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 //go:embed page.html console.css console.js forms.js replay.js favicon.svg
@@ -57,6 +59,8 @@ type Options struct {
 	Registry http.Handler
 	// InactiveNodes returns the brokers that are fenced or shutting down. It may be nil.
 	InactiveNodes func() []int32
+	// Rights evaluates a user's ACLs, to select the pages that are offered. If it is nil, all are.
+	Rights func(security.Client) rpc.Rights
 	// Plans is set by package admin. If it is nil, only this handler knows which of its plans have been applied.
 	Plans *plans.Ledger
 }
@@ -108,6 +112,7 @@ type visit struct {
 	*console
 	confirmation
 	principal  string
+	rights     rpc.Rights
 	shell      shell
 	r          *http.Request
 	w          http.ResponseWriter
@@ -122,6 +127,11 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	v := &visit{console: c, r: r, w: w, status: http.StatusOK}
 	v.Title, v.Path = "StreamBus", r.URL.Path
 	user, err := rpc.UserOf(r.Context())
+	v.rights = func(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return true }
+	if err == nil && c.Rights != nil {
+		v.rights = c.Rights(user.Client)
+	}
+	v.Menu = v.menu()
 	if v.mustLogIn(err) {
 		if err = nil; !isSessionPath(r.URL.Path) {
 			http.Redirect(w, r, loginURL(r), http.StatusSeeOther)

@@ -1,4 +1,5 @@
-// Package topicname has Kafka's rule for the names of topics, for the controller that enforces it and for the commands that predict it.
+// Package topicname has Kafka's rule for the names of topics. The controller enforces it, and the commands use it to find ACLs that no
+// topic can match. It checks only the spelling, and never whether a name exists or collides with another one. Start at IsLegal.
 package topicname
 
 import "strings"

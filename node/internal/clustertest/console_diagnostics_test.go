@@ -15,14 +15,14 @@ import (
 func TestConsoleShowsAndSetsLogLevels(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n, u := startAPI(t)
-		u.expect("GET /diagnostics/log", "", 200, "<td>INFO</td>")
+		u.expect("GET /diagnostics/log", "", 200, `"Level">INFO</td>`)
 		for _, node := range []string{"1", "all"} {
 			status, response := u.post("/diagnostics/log", "node", node, "level", "WARN")
-			u.expectPage(status, response, 200, "<td>WARN</td>")
+			u.expectPage(status, response, 200, `"Level">WARN</td>`)
 			n.options.Config.SetLevel(0)
 		}
 		status, response := u.post("/diagnostics/log", "node", "1", "level", "LOUD")
-		u.expectPage(status, response, 400, "not a supported log level", "<td>INFO</td>")
+		u.expectPage(status, response, 400, "not a supported log level", `"Level">INFO</td>`)
 		status, response = u.post("/diagnostics/log", "node", "7", "level", "WARN")
 		u.expectPage(status, response, 400, "unknown broker")
 	})
@@ -114,6 +114,6 @@ func TestConsoleDiagnosticsRequirePermission(t *testing.T) {
 		bob.expectPage(status, response, 403, "CLUSTER_AUTHORIZATION_FAILED")
 		status, response = bob.post("/diagnostics/bundle", "seconds", "0")
 		bob.expectPage(status, response, 403, "ALTER permission on the cluster")
-		admin.expect("GET /diagnostics/log", "", 200, "<td>INFO</td>")
+		admin.expect("GET /diagnostics/log", "", 200, `"Level">INFO</td>`)
 	})
 }
