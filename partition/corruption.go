@@ -14,10 +14,6 @@ import (
 // corruptionCheckBytes is how much of a log is verified, starting at a suspect offset. One fetch may return that much.
 const corruptionCheckBytes = 4 << 20
 
-// maxSuspects limits the offsets that wait to be verified. Further ones are dropped, and the follower reports them
-// again.
-const maxSuspects = 1000
-
 // corruptionChecker verifies suspect offsets, and starts the repair of corrupt replicas. An offset is suspect if a
 // follower has received a batch with a wrong CRC there, a read has failed, or the storage engine has marked a range as
 // unreadable (a hole).
@@ -25,15 +21,31 @@ const maxSuspects = 1000
 // If a log is corrupt, it requests the controller to remove the replica from the ISR, and to elect another
 // leader if this node leads. That begins a new leader epoch, in which this node is a follower: it truncates the log
 // before the corruption and fetches the remainder again (followerState.start).
+//
+// The engine reports a hole only once, but a repair may be impossible then, and the controller may accept a report without acting on it.
+// So a suspect stays unresolved until a check finds the log intact, and reportAgain repeats it.
 type corruptionChecker struct {
 	m            *Manager
 	worker       worker.Worker
 	refetches    sync.Map // *Partition to *refetch
 	uncleanStart bool     // Options.Unproven
 
-	mu      sync.Mutex
-	waiting map[*Partition]kafkaproto.Offset
-	offline []kafkaproto.TopicPartition // replicas in directories that are offline
+	mu         sync.Mutex
+	waiting    suspectOffsets
+	unresolved suspectOffsets
+	offline    []kafkaproto.TopicPartition // replicas in directories that are offline
+}
+
+// suspectOffsets has the lowest suspect offset of each replica.
+type suspectOffsets map[*Partition]kafkaproto.Offset
+
+func (s *suspectOffsets) add(p *Partition, at kafkaproto.Offset) {
+	if *s == nil {
+		*s = suspectOffsets{}
+	}
+	if first, ok := (*s)[p]; !ok || at < first {
+		(*s)[p] = at
+	}
 }
 
 // add schedules the verification of a log at an offset. Any goroutine may call it. It does nothing on a node without a
@@ -44,16 +56,25 @@ func (s *corruptionChecker) add(p *Partition, at kafkaproto.Offset) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) >= maxSuspects {
-		return
-	}
-	if s.waiting == nil {
-		s.waiting = make(map[*Partition]kafkaproto.Offset)
-	}
-	if first, ok := s.waiting[p]; !ok || at < first {
-		s.waiting[p] = at
-	}
+	s.waiting.add(p, at)
 	s.worker.Wake()
+}
+
+// reportAgain schedules the unresolved suspects that another replica could replace. That excludes a replica which has left the ISR and ELR
+// for its repair: each report begins a leader epoch, which would interrupt it. Manager.applyMu is held.
+func (s *corruptionChecker) reportAgain() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, at := range s.unresolved {
+		switch {
+		case s.m.topics[p.id.Topic].partition(p.id.Partition) != p:
+			delete(s.unresolved, p)
+		case s.m.replaceable(p.id):
+			delete(s.unresolved, p)
+			s.waiting.add(p, at)
+			s.worker.Wake()
+		}
+	}
 }
 
 // reportOffline requests the controller to remove offline replicas from their ISRs and ELRs. It omits partitions that
@@ -62,7 +83,7 @@ func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 	if s.m.quorum == nil {
 		return
 	}
-	ids = s.m.replaceable(ids)
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id kafkaproto.TopicPartition) bool { return !s.m.replaceable(id) })
 	if len(ids) == 0 {
 		return
 	}
@@ -72,18 +93,13 @@ func (s *corruptionChecker) reportOffline(ids []kafkaproto.TopicPartition) {
 	s.worker.Wake()
 }
 
-// replaceable returns those of the partitions that have a leader, have this node in their ISR or ELR, and could be led
-// by another active broker.
-func (m *Manager) replaceable(ids []kafkaproto.TopicPartition) (out []kafkaproto.TopicPartition) {
+// replaceable reports whether a partition has a leader, has this node in its ISR or ELR, and could be led by another active broker.
+func (m *Manager) replaceable(id kafkaproto.TopicPartition) bool {
 	image := m.image.Load()
-	other := func(id int32) bool { return id != m.nodeID && image.Active(id) }
-	for _, id := range ids {
-		if p, ok := image.Partition(id); ok && p.Leader != controller.NoLeader && isEligible(p, m.nodeID) &&
-			(slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.ELR, other)) {
-			out = append(out, id)
-		}
-	}
-	return out
+	other := func(broker int32) bool { return broker != m.nodeID && image.Active(broker) }
+	p, ok := image.Partition(id)
+	return ok && p.Leader != controller.NoLeader && isEligible(p, m.nodeID) &&
+		(slices.ContainsFunc(p.ISR, other) || slices.ContainsFunc(p.ELR, other))
 }
 
 func (s *corruptionChecker) run() {
@@ -93,9 +109,15 @@ func (s *corruptionChecker) run() {
 	s.mu.Unlock()
 	var corrupt []kafkaproto.TopicPartition
 	for p, at := range suspects {
-		if p.needsRepairAt(at) {
+		if s.repairable(p) {
+			if !s.corruptAt(p, at) {
+				continue
+			}
 			corrupt = append(corrupt, p.id)
 		}
+		s.mu.Lock()
+		s.unresolved.add(p, at)
+		s.mu.Unlock()
 	}
 	if len(corrupt) > 0 {
 		s.reportCorrupt(corrupt)
@@ -105,24 +127,23 @@ func (s *corruptionChecker) run() {
 	}
 }
 
-// needsRepairAt verifies the log from an offset, and reports whether it is corrupt and another replica could replace
-// the records.
-func (p *Partition) needsRepairAt(at kafkaproto.Offset) bool {
+// repairable reports whether the replica has a role in which another one could replace its records.
+func (s *corruptionChecker) repairable(p *Partition) bool {
 	p.mu.Lock()
 	leads := p.leading && p.unavailable == nil && p.isrState != nil
 	follows := p.follower != nil
 	p.mu.Unlock()
-	if !follows && (!leads || len(p.manager.replaceable([]kafkaproto.TopicPartition{p.id})) == 0) {
-		return false
-	}
-	if _, _, known := p.manager.corruption.firstCorrupt(p); known {
-		return true
-	}
-	return errors.Is(p.log().CheckAt(at, corruptionCheckBytes), log.ErrCorrupt)
+	return follows || (leads && s.m.replaceable(p.id))
+}
+
+// corruptAt verifies the log from an offset, unless it is known to be corrupt.
+func (s *corruptionChecker) corruptAt(p *Partition, at kafkaproto.Offset) bool {
+	_, _, known := s.firstCorrupt(p)
+	return known || errors.Is(p.log().CheckAt(at, corruptionCheckBytes), log.ErrCorrupt)
 }
 
 // reportCorrupt requests the controller to remove corrupt replicas from their ISRs and to elect other leaders. If no
-// other replica is in sync, this node remains the leader, and the corrupt records stay unreadable.
+// other replica is in sync, this node remains the leader, and the corrupt records stay unreadable until one is.
 func (s *corruptionChecker) reportCorrupt(ids []kafkaproto.TopicPartition) {
 	err := s.submit(ids)
 	if f := s.m.events.Damaged; f != nil {

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"bytes"
 	"errors"
 	"math"
 	"slices"
@@ -28,18 +27,7 @@ func TestCorruptCopyDoesNotReplaceTheLog(t *testing.T) {
 		n.move(p, "other")
 		testwait.Idle(t, "one piece is copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 41 && lag > 0 })
 		n.must(n.dirs[1].Engine.Flush())
-		names, err := n.mem.List("other/wal")
-		n.must(err)
-		for _, name := range names {
-			data, err := n.mem.ReadFile("other/wal/" + name)
-			n.must(err)
-			if i := bytes.Index(data, []byte(victim)); i >= 0 {
-				f, err := n.mem.OpenReadWrite("other/wal/" + name)
-				n.must(err)
-				_, err = f.WriteVAt([][]byte{{0}}, int64(i))
-				n.must(errors.Join(err, f.Close()))
-			}
-		}
+		corruptWAL(t, n.mem, "other", victim)
 		if err := p.moving().log.CheckAt(0, 1); !errors.Is(err, log.ErrCorrupt) {
 			t.Fatalf("check of the copy: %v", err)
 		}

@@ -148,6 +148,9 @@ func (p *Partition) becomeLeader(a replication.Decided) {
 	n.notify()
 	p.onLogUpdate() // the previous role may have received a change of the positions since they were read
 	p.updateTiering(hold)
+	if hole, corrupt := p.log().FirstHole(); corrupt { // the engine may have found it before this replica existed
+		p.manager.corruption.add(p, hole)
+	}
 }
 
 // updateAssignment applies a change of the replicas or the ISR if this node already leads in that epoch, and otherwise

@@ -137,6 +137,7 @@ func (m *Manager) checkISRs() {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	m.reportLostAgain()
+	m.corruption.reportAgain()
 	m.scheduleISRCheck()
 }
 
