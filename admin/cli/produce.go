@@ -98,7 +98,7 @@ func (s *ProduceSummary) WriteTable(w io.Writer) error {
 	if s.Topic != "" {
 		to = " to " + s.Topic
 	}
-	_, err := fmt.Fprintf(w, "%d records (%s) in %.2f s%s, %d failed\n", s.Records, FormatBytes(s.Bytes), s.Seconds, to, s.Failed)
+	_, err := fmt.Fprintf(w, "%s (%s) in %.2f s%s, %d failed\n", FormatCount(s.Records, "record"), FormatBytes(s.Bytes), s.Seconds, to, s.Failed)
 	return err
 }
 
@@ -266,6 +266,19 @@ func (p *production) summary(took time.Duration, diagnosis *Diagnosis) *ProduceS
 		return int(a.Partition - b.Partition)
 	})
 	return s
+}
+
+// FormatCount formats a number with its noun, as in "1 record" and "2 records".
+func FormatCount[N int | int64](n N, noun string) string {
+	return fmt.Sprintf("%d %s", n, Plural(n, noun))
+}
+
+// Plural returns the form of a regular noun that follows the number n.
+func Plural[N int | int64](n N, noun string) string {
+	if n == 1 {
+		return noun
+	}
+	return noun + "s"
 }
 
 // FormatBytes formats a human-readable size, in powers of 1000.

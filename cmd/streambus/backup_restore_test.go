@@ -60,11 +60,11 @@ func TestRestoreReportsWhichConfigsTheClusterRejects(t *testing.T) {
 	})
 
 	code, out, stderr := call(t, "", "backup", "restore", url, target, "--topic=tiered:local")
-	if code != exitClean || !strings.Contains(out, "1 records") || !strings.Contains(stderr, "warning: topic local keeps its records on the brokers' disks") {
+	if code != exitClean || !strings.Contains(out, "1 record (") || !strings.Contains(stderr, "warning: topic local keeps its records on the brokers' disks") {
 		t.Errorf("a tiered topic: exit code %d: %s%s", code, out, stderr)
 	}
 	code, out, stderr = call(t, "", "backup", "restore", url, target, "--topic=validated", "--topic=tiered")
-	if code == exitClean || strings.Count(out, "1 records") != 2 || strings.Contains(stderr, "delete it") ||
+	if code == exitClean || strings.Count(out, "1 record (") != 2 || strings.Contains(stderr, "delete it") ||
 		!strings.Contains(stderr, "confluent.value.schema.validation=true") || !strings.Contains(stderr, "schema.registry.listener") {
 		t.Errorf("a validated topic: exit code %d: %s%s", code, out, stderr)
 	}

@@ -167,7 +167,7 @@ func (r *restoredTopic) WriteTable(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "topic %s of cluster %s would be restored as it was at %s, as %s\n", r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As)
 		return err
 	}
-	_, err := fmt.Fprintf(w, "topic %s of cluster %s is restored as it was at %s, as %s: %d records (%s) in %d partitions\n",
-		r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As, r.Records, cli.FormatBytes(r.Bytes), r.Partitions)
+	_, err := fmt.Fprintf(w, "topic %s of cluster %s is restored as it was at %s, as %s: %s (%s) in %s\n",
+		r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As, cli.FormatCount(r.Records, "record"), cli.FormatBytes(r.Bytes), cli.FormatCount(r.Partitions, "partition"))
 	return err
 }

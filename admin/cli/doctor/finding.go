@@ -108,14 +108,5 @@ func (r *Report) summary() string {
 	if r.Problems == 0 && r.Warnings == 0 {
 		return "no problems"
 	}
-	return count(r.Problems, "problem") + ", " + count(r.Warnings, "warning")
-}
-
-func count(n int, what string) string { return fmt.Sprintf("%d %s", n, plural(n, what)) }
-
-func plural(n int, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return what
+	return cli.FormatCount(r.Problems, "problem") + ", " + cli.FormatCount(r.Warnings, "warning")
 }

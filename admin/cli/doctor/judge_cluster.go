@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // viewFindings evaluates the cluster as one bootstrap address describes it.
@@ -23,7 +25,7 @@ func viewFindings(v *View) []Finding {
 			Do: "wait until the broker has registered with its controller; see its log if that takes longer than seconds"})
 	}
 	if v.LeftOut > 0 {
-		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("%s were skipped", count(v.LeftOut, "broker")),
+		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("%s were skipped", cli.FormatCount(v.LeftOut, "broker")),
 			Why: "their state is unknown", Do: "give their addresses with -b"})
 	}
 	return append(list, leaderFindings(v)...)
@@ -32,7 +34,7 @@ func viewFindings(v *View) []Finding {
 func controllerFinding(v *View) Finding {
 	for _, b := range v.Brokers {
 		if b.ID == v.Controller {
-			return Finding{Severity: OK, What: fmt.Sprintf("controller: broker %d; the cluster has %s", v.Controller, count(len(v.Brokers), "broker"))}
+			return Finding{Severity: OK, What: fmt.Sprintf("controller: broker %d; the cluster has %s", v.Controller, cli.FormatCount(len(v.Brokers), "broker"))}
 		}
 	}
 	f := Finding{Severity: Warning, What: fmt.Sprintf("the controller (%d) is not among the brokers", v.Controller),
@@ -46,20 +48,20 @@ func controllerFinding(v *View) Finding {
 func leaderFindings(v *View) []Finding {
 	var list []Finding
 	if v.NoLeader > 0 {
-		list = append(list, Finding{Severity: Problem, What: fmt.Sprintf("%d of %s without a leader: %s", v.NoLeader, count(v.Partitions, "partition"), named(v.Leaderless, v.NoLeader)),
+		list = append(list, Finding{Severity: Problem, What: fmt.Sprintf("%d of %s without a leader: %s", v.NoLeader, cli.FormatCount(v.Partitions, "partition"), named(v.Leaderless, v.NoLeader)),
 			Why: "they can be neither written nor read",
 			Do:  "start the brokers that hold their in-sync replicas; `topic describe` shows which"})
 	}
 	if v.NumLost > 0 {
-		list = append(list, Finding{Severity: Problem, What: fmt.Sprintf("%s led by a broker that is not in the list: %s", count(v.NumLost, "partition"), named(v.Lost, v.NumLost)),
+		list = append(list, Finding{Severity: Problem, What: fmt.Sprintf("%s led by a broker that is not in the list: %s", cli.FormatCount(v.NumLost, "partition"), named(v.Lost, v.NumLost)),
 			Why: "clients don't know where to send requests for them", Do: "check that the broker has this listener (it must be in its advertised.listeners too) and is running"})
 	}
 	if len(list) == 0 {
-		list = append(list, Finding{Severity: OK, What: fmt.Sprintf("%s, each with a leader", count(v.Partitions, "partition"))})
+		list = append(list, Finding{Severity: OK, What: fmt.Sprintf("%s, each with a leader", cli.FormatCount(v.Partitions, "partition"))})
 	}
 	if v.NumLagging > 0 {
 		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("%d of %s under-replicated: %s; replicas that are not in sync are on %s %s",
-			v.NumLagging, count(v.Partitions, "partition"), named(v.Lagging, v.NumLagging), plural(len(v.Behind), "broker"), ids(v.Behind)),
+			v.NumLagging, cli.FormatCount(v.Partitions, "partition"), named(v.Lagging, v.NumLagging), cli.Plural(len(v.Behind), "broker"), ids(v.Behind)),
 			Why: "fault tolerance is reduced, and acks=all writes are rejected if the ISR falls below min.insync.replicas",
 			Do:  "start those brokers, or check their logs; `cluster describe --partitions` shows all"})
 	}

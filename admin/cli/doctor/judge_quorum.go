@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/admin/cli"
 )
 
 // maxVoterSilence is the time without contact after which a voter counts as silent.
@@ -26,9 +28,9 @@ func quorumFinding(q *Quorum) Finding {
 	}
 	silent := q.silent()
 	if len(silent) == 0 {
-		return Finding{Severity: OK, What: fmt.Sprintf("metadata quorum: %s, led by node %d", count(len(q.Voters), "voter"), q.Leader)}
+		return Finding{Severity: OK, What: fmt.Sprintf("metadata quorum: %s, led by node %d", cli.FormatCount(len(q.Voters), "voter"), q.Leader)}
 	}
-	f := Finding{Severity: Warning, What: fmt.Sprintf("%d of %s of the metadata quorum not responding to its leader, node %d: %s", len(silent), count(len(q.Voters), "voter"), q.Leader, strings.Join(silent, ", ")),
+	f := Finding{Severity: Warning, What: fmt.Sprintf("%d of %s of the metadata quorum not responding to its leader, node %d: %s", len(silent), cli.FormatCount(len(q.Voters), "voter"), q.Leader, strings.Join(silent, ", ")),
 		Why: why + "; fault tolerance is reduced", Do: "start these nodes, or check their logs for connection errors"}
 	if 2*(len(q.Voters)-len(silent)) <= len(q.Voters) {
 		f.Severity = Problem
