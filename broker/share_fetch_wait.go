@@ -211,6 +211,9 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 			f.results = append(f.results, shareResult{tp: tp, Got: got, err: err})
 			urgent = true
 		}
+		if got.MaxWait > 0 {
+			f.maxWait = min(f.maxWait, got.MaxWait)
+		}
 		bytes += got.Bytes
 		if got.Postponed {
 			postponed++
@@ -249,7 +252,7 @@ func (f *shareFetch) enough(parts []*partition.Partition, o *leader.Options) boo
 	bytes := 0
 	for i, tp := range f.partitions {
 		if parts[i] != nil && bytes < f.minBytes {
-			bytes += f.s.deliveries.Available(f.keyOf(tp), parts[i], o)
+			bytes += f.s.deliveries.Available(f.keyOf(tp), parts[i], o, f.waiter)
 		}
 	}
 	return bytes >= f.minBytes
@@ -289,6 +292,9 @@ func (f *shareFetch) respond() {
 		out, spans := entryFor(g.tp)
 		if g.err != nil {
 			f.addError(resp, out, g)
+			continue
+		}
+		if g.Stored != nil && !f.s.deliveries.RestartLocks(f.keyOf(g.tp), f.session.member, g.Taken) {
 			continue
 		}
 		for _, t := range g.Taken {

@@ -3,12 +3,14 @@ package broker
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/coordinator/shares"
 	"github.com/streambus/streambus/coordinator/shares/delivery"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -227,5 +229,115 @@ func TestOrderedGroupDividesKeysAmongItsMembers(t *testing.T) {
 		testwait.Until(t, "the records are readable", func() bool { return b.partition("t", 0).Available(1, false) > 0 })
 		anna.wants(anna.await(), "0: 1-2/1 [a1 b1]")
 		bert.wants(bert.await(), "0: 3-4/1 [c1 d1]")
+	})
+}
+
+// stateFault intercepts the state writes of partition 1.
+type stateFault struct {
+	submit            func(partition int32, input any, done func(any, error))
+	slow, unavailable atomic.Bool
+}
+
+const slowWrite = 10 * time.Second
+
+func (f *stateFault) Submit(partition int32, input any, done func(any, error)) {
+	switch write, _ := input.(shares.Write); {
+	case write.Partition == 1 && f.slow.Load():
+		time.AfterFunc(slowWrite, func() { f.submit(partition, input, done) })
+	case write.Partition == 1 && f.unavailable.Load():
+		done(nil, kafkaproto.ErrCoordinatorNotAvailable)
+	default:
+		f.submit(partition, input, done)
+	}
+}
+
+// startWithStateFault returns a member of an ordered group with two loaded partitions, which have one record each.
+func startWithStateFault(t *testing.T) (*sharer, *stateFault) {
+	b := startSharing(t, 2)
+	fault := &stateFault{submit: b.state.Shares.Submit}
+	b.state.Shares = fault
+	b.setGroup("g", "share.ordering.mode", "key")
+	anna := b.share("anna")
+	anna.wants(anna.fetch(), "")
+	b.produceKeyed("a1")
+	anna.mustProduce("t", 1, "x")
+	return anna, fault
+}
+
+func TestLockOfAnOrderedGroupStartsWithTheResponse(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		anna, fault := startWithStateFault(t)
+		bert := anna.b.share("bert")
+		fault.slow.Store(true)
+		anna.wants(anna.await(), "0: 0-0/1 [a1], 1: 0-0/1 [x]")
+		received := time.Now()
+		fault.slow.Store(false)
+		anna.wants(anna.fetch("1:0-0:1"), "1:")
+		bert.awaitAfter(received, "0: 0-0/2 [a1]")
+	})
+}
+
+func TestOrderedGroupWithholdsRecordsAfterALeaderChange(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		anna, fault := startWithStateFault(t)
+		fault.slow.Store(true)
+		time.AfterFunc(slowWrite/2, anna.b.server.sharing.deliveries.Close)
+		anna.wants(anna.await(), "0:, 1:")
+		time.Sleep(slowWrite)
+	})
+}
+
+// franz-go abandons a delayed response. The records of the other partitions would use up their deliveries without reaching a member.
+func TestUnavailableShareCoordinatorDoesNotKeepDelayingOtherPartitions(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		anna, fault := startWithStateFault(t)
+		fault.unavailable.Store(true)
+		anna.wants(anna.await(), "0: 0-0/1 [a1], 1:")
+		anna.b.produceKeyed("b1")
+		sent := time.Now()
+		anna.wants(anna.await(), "0: 1-1/1 [b1]")
+		if waited := time.Since(sent); waited >= time.Second {
+			t.Errorf("the response took %v", waited)
+		}
+		anna.acknowledge(0, "11")
+		fault.unavailable.Store(false)
+		anna.wants(anna.await(), "1: 0-0/1 [x]")
+	})
+}
+
+func TestFreedKeyWakesAFetchWithMinBytes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "a2")
+		anna, bert := b.share("anna"), b.share("bert")
+		anna.wants(anna.await(), "0: 0-0/1 [a1]")
+		req := bert.request()
+		req.MinBytes, req.MaxWaitMillis = 2, 20_000
+		sent, id := time.Now(), bert.send(req)
+		b.waits(1)
+		anna.acknowledge(0, "1")
+		bert.wants(bert.show(bert.receive(id, req).(*kmsg.ShareFetchResponse)), "0: 1-1/1 [a2]")
+		if waited := time.Since(sent); waited >= 20*time.Second {
+			t.Errorf("the fetch waited for %v", waited)
+		}
+	})
+}
+
+func TestFetchDoesNotWaitForItsOwnMembersAcknowledgement(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := startOrdered(t, "a1", "a2")
+		anna, bert := b.share("anna"), b.share("bert")
+		anna.wants(anna.await(), "0: 0-0/1 [a1]")
+		fetchesIn := func(s *sharer, d time.Duration) (n int) {
+			for began := time.Now(); time.Since(began) < d; n++ {
+				s.wants(s.fetch(), "")
+			}
+			return n
+		}
+		if n := fetchesIn(anna, time.Second); n < 2 || n > 10 {
+			t.Errorf("the member with the lock has fetched %d times", n)
+		}
+		if n := fetchesIn(bert, time.Second); n != 1 {
+			t.Errorf("another member has fetched %d times", n)
+		}
 	})
 }

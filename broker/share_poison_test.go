@@ -57,7 +57,7 @@ func (s *sharer) load() {
 		}
 		testwait.Until(s.b.t, "the share state is loaded", func() bool {
 			_, err := deliveries.Take(key, part, &options, &leader.Wanted{})
-			return err == nil && deliveries.Available(key, part, &options) < math.MaxInt32
+			return err == nil && deliveries.Available(key, part, &options, nil) < math.MaxInt32
 		})
 	}
 }

@@ -36,20 +36,46 @@ func (d *Delivery) storeLocks() {
 // StoreLocks must follow the last Take of a request in an ordered group. The member may get the records when the write with the returned
 // number has succeeded. If that fails, they are available again. ok is false if the member has already lost some, and must get none.
 func (d *Delivery) StoreLocks(member string, taken []Taken) (write int64, ok bool) {
-	ok = true
+	return d.nextWrite, d.updateLocks(member, taken, func(s *span) {
+		d.storeLock(s)
+		s.pendingWrite = d.nextWrite
+	})
+}
+
+// RestartLocks must precede the response with records whose locks are stored. It returns false if the member has lost some, and must get none.
+func (d *Delivery) RestartLocks(now time.Time, member string, taken []Taken) bool {
+	return d.updateLocks(member, taken, func(s *span) { s.lockExpiry = now.Add(d.o.LockFor) })
+}
+
+// updateLocks calls update for the records of an acquisition that are still locked, and reports whether all are.
+func (d *Delivery) updateLocks(member string, taken []Taken, update func(*span)) (all bool) {
+	all = true
 	for _, r := range taken {
-		ok = ok && r.First >= d.start
+		all = all && r.First >= d.start
 		spans := d.between(max(r.First, d.start), r.Last)
 		for i := range spans {
-			if s := &spans[i]; s.locked() && s.member == member {
-				d.storeLock(s)
-				s.pendingWrite = d.nextWrite
+			if s := &spans[i]; s.locked() && s.member == member && s.count == r.Count {
+				update(s)
 			} else {
-				ok = false
+				all = false
 			}
 		}
 	}
-	return d.nextWrite, ok
+	return all
+}
+
+// BlockingFor returns the age of a member's latest lock. ok is false if it has none, or if no record waits for its key.
+func (d *Delivery) BlockingFor(now time.Time, member string) (age time.Duration, ok bool) {
+	if d.blocked.records == 0 {
+		return 0, false
+	}
+	var latest time.Time
+	for i := range d.spans {
+		if s := &d.spans[i]; s.locked() && s.member == member && s.lockExpiry.After(latest) {
+			latest = s.lockExpiry
+		}
+	}
+	return now.Add(d.o.LockFor).Sub(latest), !latest.IsZero()
 }
 
 // locked reports whether a member may be processing the records.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"hash/fnv"
 	"math"
+	"time"
 
 	"github.com/streambus/streambus/coordinator/shares"
 	"github.com/streambus/streambus/coordinator/shares/delivery"
@@ -19,6 +20,8 @@ const (
 	bytesPerKey = 200
 	// indexReadBytes is the size of one read for keys.
 	indexReadBytes = 256 << 10
+	// minBlockingWait is the lowest Got.MaxWait.
+	minBlockingWait = 5 * time.Millisecond
 )
 
 var errLocksLost = kafkaproto.ErrNotLeaderOrFollower.With("the records were released during the fetch")
@@ -27,8 +30,10 @@ var errLocksLost = kafkaproto.ErrNotLeaderOrFollower.With("the records were rele
 // were retries. again is true if it has stopped reading early, so that waiting requests must try again.
 //
 // It acquires nothing before a planned leader change. That waits for the acknowledgements, so the next leader has no locks to wait for.
+// Nor does it while writes fail: each attempt would delay the response's other partitions until clients abandon it, and so use up their
+// records' deliveries.
 func (sp *sharePartition) acquireOrdered(o *Options, w *Wanted) (got Got, again bool, err error) {
-	if w.Records <= 0 || !sp.part.Work.Enter() {
+	if w.Records <= 0 || sp.writeFailed || !sp.part.Work.Enter() {
 		return got, false, nil
 	}
 	sp.work++
@@ -44,6 +49,7 @@ func (sp *sharePartition) acquireOrdered(o *Options, w *Wanted) (got Got, again 
 	if sp.closeErr == nil && len(due.taken) > 0 {
 		return due.alone(), again, nil
 	}
+	got.MaxWait = sp.maxWait(w.Member)
 	return got, again, cmp.Or(sp.closeErr, due.err, err)
 }
 
@@ -56,6 +62,26 @@ func (sp *sharePartition) storeLocks(member string, got *Got) {
 	} else {
 		stored <- errLocksLost
 	}
+}
+
+// maxWait returns Got.MaxWait for a member that has acquired nothing. mu is held.
+func (sp *sharePartition) maxWait(member string) time.Duration {
+	if age, ok := sp.d.BlockingFor(sp.l.Clock.Now(), member); ok {
+		return max(age, minBlockingWait)
+	}
+	return 0
+}
+
+// RestartLocks must precede a response with records whose Got.Stored has yielded nil. The response may have waited for other writes, and a
+// member counts its locks from there. If the result is false, the member must not get the records.
+func (l *Leader) RestartLocks(k shares.Key, member string, taken []delivery.Taken) bool {
+	sp := l.find(k)
+	if sp == nil {
+		return false
+	}
+	sp.mu.Lock()
+	defer sp.mu.Unlock()
+	return sp.d != nil && sp.closeErr == nil && sp.d.RestartLocks(sp.now(), member, taken)
 }
 
 // lookAhead reads keys until there are enough. more is true if it has stopped early. It is called with mu held, and releases it while reading.

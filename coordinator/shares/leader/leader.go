@@ -153,7 +153,7 @@ func (l *Leader) find(k shares.Key) *sharePartition {
 	return l.partitions[k]
 }
 
-// Unwait unregisters a waiter that was passed to Take.
+// Unwait unregisters a waiter that was passed to Take or Available.
 func (l *Leader) Unwait(k shares.Key, w *partition.Waiter) {
 	if sp := l.find(k); sp != nil {
 		sp.mu.Lock()

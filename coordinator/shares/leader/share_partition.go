@@ -53,6 +53,7 @@ type sharePartition struct {
 	members     map[string]struct{} // those with a session that have fetched from it
 	chargedKeys int64               // its part of Leader.keys
 	work        int                 // the calls of partition.WorkGate.Enter that have not been ended
+	writeFailed bool                // the latest write has failed
 }
 
 func (sp *sharePartition) epoch() kafkaproto.LeaderEpoch {
@@ -155,6 +156,9 @@ func (sp *sharePartition) written(err error) {
 		return
 	}
 	write := sp.d.Written(sp.now(), err == nil)
+	if sp.writeFailed = err != nil && sp.d.Ordered(); sp.writeFailed {
+		sp.d.StoreStart() // to learn when the coordinator is available again
+	}
 	var due []pendingAck
 	remaining := sp.pendingAcks[:0]
 	for _, a := range sp.pendingAcks {

@@ -50,6 +50,9 @@ type Got struct {
 	Postponed bool
 	// Stored is nil unless the group is ordered by key. The member may then get the records only after it has yielded nil.
 	Stored <-chan error
+	// MaxWait limits the request's wait, unless it is 0. It is set if records may be waiting for the member's own acknowledgement: franz-go
+	// fetches while its application works, and cannot acknowledge until that fetch returns. It grows with the lock's age, so few fetches are empty.
+	MaxWait time.Duration
 }
 
 // Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
@@ -77,6 +80,7 @@ func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wa
 		return got, nil
 	case sp.reading:
 		sp.blocked.add(w.Waiter)
+		got.MaxWait = sp.maxWait(w.Member)
 		sp.mu.Unlock()
 		return got, nil
 	}
@@ -194,8 +198,8 @@ func (sp *sharePartition) acquireFrom(from kafkaproto.Offset, due *retries, o *O
 }
 
 // Available returns the number of bytes that a group could fetch from a partition, without acquiring records. o is the
-// group's options. If the share partition is not loaded, it returns a value that satisfies any minimum.
-func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options) int {
+// group's options. If the share partition is not loaded, it returns a value that satisfies any minimum. waiter is as in Wanted.
+func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options, waiter *partition.Waiter) int {
 	sp := l.find(k)
 	if sp == nil {
 		return math.MaxInt32
@@ -212,6 +216,7 @@ func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options) 
 		from, capacity = sp.d.Unindexed(sp.lookAheadLimit(o))
 		ok = capacity > 0
 	}
+	sp.waiters.add(waiter)
 	sp.unlock(false)
 	if !ok {
 		return 0
