@@ -134,7 +134,7 @@ func TestKeyOrderWithOtherFeatures(t *testing.T) {
 		q.awaitProduced("in the end")
 		q.checkOrder()
 	})
-	t.Run("transactions, backoff and dead letters", func(t *testing.T) {
+	t.Run("transactions and dead letters", func(t *testing.T) {
 		b := startBroker(t)
 		createTopic(t, b, "t", 1)
 		createTopic(t, b, "dlq.t", 1, "errors.deadletterqueue.group.enable", "true")
