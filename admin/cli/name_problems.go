@@ -86,7 +86,7 @@ func cutPrincipalType(text string) (kind, name string, found bool) {
 // PrincipalProblems checks the principal of an ACL, which has a type.
 func PrincipalProblems(principal string) NameProblems {
 	kind, name, known := cutPrincipalType(principal)
-	_, _, twice := cutPrincipalType(name)
+	innerKind, innerName, twice := cutPrincipalType(name)
 	switch {
 	case !known:
 		return problemf("The principal %.300q has neither the type User nor Group: for a user of that name, write %.300q", principal, "User:"+principal)
@@ -95,11 +95,22 @@ func PrincipalProblems(principal string) NameProblems {
 	case name == "":
 		return problemf("The principal %q has no name: add one, or write User:* for all users", principal)
 	case twice && kind == security.UserType:
-		return problemf("The principal %.300q has two types: write %.300q", principal, name)
+		return problemf("The principal %.300q has two types: write %.300q", principal, innerKind+":"+innerName)
+	case continuesList(name):
+		return problemf("The principal %.300q is not a list: add an ACL for each principal", principal)
 	case strings.HasSuffix(name, "*") && (name != "*" || kind == security.IcebergType):
 		return problemf("The * in %.300q is not a wildcard: add an ACL for each principal, or write User:* for all users", principal)
 	}
 	return invisibleProblems("principal name", name)
+}
+
+// continuesList reports whether a name is followed by another principal, as in super.users. A distinguished name has commas too.
+func continuesList(name string) bool {
+	_, rest, _ := strings.Cut(strings.ReplaceAll(name, ";", ","), ",")
+	return slices.ContainsFunc(strings.Split(rest, ","), func(item string) bool {
+		_, _, typed := cutPrincipalType(item)
+		return typed
+	})
 }
 
 // HostProblems checks the host of an ACL.
@@ -127,6 +138,9 @@ func (e QuotaEntity) Problems() NameProblems {
 	for _, name := range []string{e.User, e.ClientID} {
 		if strings.HasSuffix(name, "*") {
 			problems = append(problems, problemf("The * in %.300q is not a wildcard: set a quota for each name, or the default quota", name)...)
+		}
+		if strings.Trim(name, "()<>") == "default" && name != "default" { // as the lists of StreamBus and Kafka show it
+			problems = append(problems, problemf("Here %q is a single name, and not the default: select the default quota instead", name)...)
 		}
 	}
 	return problems

@@ -25,7 +25,7 @@ var requirements = map[string]struct {
 	"group describe":       {"DESCRIBE on the group and its topics", true},
 	"group delete":         {"DELETE on the group", true},
 	"group delete-offsets": {"DELETE on the group, and READ on the topics", true},
-	"group reset-offsets":  {"READ on the group and its topics", true},
+	"group reset-offsets":  {"READ on the group and its topics, and DELETE on the group to delete an offset", true},
 	"config describe":      {"DESCRIBE_CONFIGS on the topic, group or cluster", false},
 	"config set":           {"ALTER_CONFIGS on the topic, group or cluster", false},
 	"config unset":         {"ALTER_CONFIGS on the topic, group or cluster", false},
