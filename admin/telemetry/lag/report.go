@@ -219,7 +219,7 @@ func (g *Group) summarize(d *diagnosis.Diagnosis, sum *tally, complete bool) {
 func (g *Group) position(e entry) diagnosis.Position {
 	p := diagnosis.Position{
 		Topic: e.topic.Name, Partition: int32(e.ID), Offset: int64(e.next), Records: e.unread(), State: conditionStates[e.condition],
-		DeletedOffsets: e.deleted, LookAhead: e.lookAhead(),
+		DeletedOffsets: e.deleted, LookAhead: e.lookAhead(), Shared: g.Share,
 	}
 	l := &e.topic.Logs[e.ID]
 	if e.unplaced(l) {

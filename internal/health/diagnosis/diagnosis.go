@@ -70,6 +70,8 @@ type Position struct {
 	Records   int64  `json:"records"`
 	ClientID  string `json:"clientId,omitempty"`
 	Host      string `json:"host,omitempty"` // empty if the partition has no member
+	// Shared is set in a share group. ClientID and Host are then of any assigned member, which need not hold the record.
+	Shared bool `json:"shared,omitempty"`
 
 	State            State  `json:"state"`
 	WaitSeconds      *int64 `json:"waitSeconds,omitempty"`
@@ -90,7 +92,7 @@ func (p *Position) String() string {
 	}
 	if p.Host == "" {
 		text += ", no member"
-	} else {
+	} else if !p.Shared {
 		text += ", " + DescribeClient(p.ClientID, p.Host)
 	}
 	switch {

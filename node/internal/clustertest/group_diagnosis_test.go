@@ -217,6 +217,7 @@ func TestDiagnosisOfEachKindOfGroup(t *testing.T) {
 			"moved": diagnosis.UnusedOffsets, "batch": diagnosis.NoMembers, "aborted": diagnosis.Current, "next-generation": diagnosis.Stuck, "queue": diagnosis.Stuck,
 		})
 		o.finds("group_offsets_unused moved: previous", "group_lagging next-generation: stuck: ≥ 1 unread record")
+		o.expect("GET /v1/groups/queue", "", 200, `"shared":true`)
 		o.expect("GET /v1/groups/moved", "", 200, `"allPartitions":[{"topic":"orders","partition":0,"offset":2,"records":0`)
 		o.probes("/metrics", true, `streambus_group_diagnosis{group="queue",state="stuck",severity="warning"} 1`)
 		o.probes("/metrics", true, `streambus_group_uncommitted_partitions{group="next-generation",topic="orders"} 1`)

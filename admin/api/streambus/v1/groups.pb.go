@@ -543,7 +543,9 @@ type UnreadPosition struct {
 	// Of that producer, if the caller may describe it.
 	TransactionalId *string `protobuf:"bytes,13,opt,name=transactional_id,json=transactionalId,proto3,oneof" json:"transactional_id,omitempty"`
 	// As in GroupPartition.
-	LookAhead     *string `protobuf:"bytes,14,opt,name=look_ahead,json=lookAhead,proto3,oneof" json:"look_ahead,omitempty"`
+	LookAhead *string `protobuf:"bytes,14,opt,name=look_ahead,json=lookAhead,proto3,oneof" json:"look_ahead,omitempty"`
+	// The group is a share group. client_id and host are then of any assigned member, which need not hold the record.
+	Shared        *bool `protobuf:"varint,15,opt,name=shared,proto3,oneof" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +676,13 @@ func (x *UnreadPosition) GetLookAhead() string {
 		return *x.LookAhead
 	}
 	return ""
+}
+
+func (x *UnreadPosition) GetShared() bool {
+	if x != nil && x.Shared != nil {
+		return *x.Shared
+	}
+	return false
 }
 
 type DescribeGroupsRequest struct {
@@ -2143,7 +2152,7 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tH\x00R\x06reason\x88\x01\x01\x12\x1f\n" +
 	"\vage_seconds\x18\x05 \x01(\x03R\n" +
 	"ageSecondsB\t\n" +
-	"\a_reason\"\x8a\x05\n" +
+	"\a_reason\"\xb2\x05\n" +
 	"\x0eUnreadPosition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
@@ -2161,7 +2170,8 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"producerId\x88\x01\x01\x12.\n" +
 	"\x10transactional_id\x18\r \x01(\tH\aR\x0ftransactionalId\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"look_ahead\x18\x0e \x01(\tH\bR\tlookAhead\x88\x01\x01B\f\n" +
+	"look_ahead\x18\x0e \x01(\tH\bR\tlookAhead\x88\x01\x01\x12\x1b\n" +
+	"\x06shared\x18\x0f \x01(\bH\tR\x06shared\x88\x01\x01B\f\n" +
 	"\n" +
 	"_client_idB\a\n" +
 	"\x05_hostB\x0f\n" +
@@ -2171,7 +2181,8 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x10_deleted_offsetsB\x0e\n" +
 	"\f_producer_idB\x13\n" +
 	"\x11_transactional_idB\r\n" +
-	"\v_look_ahead\"Y\n" +
+	"\v_look_aheadB\t\n" +
+	"\a_shared\"Y\n" +
 	"\x15DescribeGroupsRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\tR\x04view\x12\x14\n" +
