@@ -2,19 +2,17 @@ package kafkatools
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/topicname"
 )
 
 // dynamicSources maps a resource kind to the source of its dynamic configs. Loggers have only dynamic configs.
 var dynamicSources = map[string]string{
 	"topic": "DYNAMIC_TOPIC_CONFIG", "broker": "DYNAMIC_BROKER_CONFIG", "client-metrics": "DYNAMIC_CLIENT_METRICS_CONFIG", "group": "DYNAMIC_GROUP_CONFIG",
 }
-
-var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
 
 func describeConfigs(a *admin, e entities) (err error) {
 	c, t := a.call, a.target
@@ -31,7 +29,7 @@ func describeConfigs(a *admin, e entities) (err error) {
 	}
 	if len(e.names) > 0 {
 		name := e.names[0]
-		if kind == "topic" && !topicName.MatchString(name) {
+		if kind == "topic" && !topicname.IsLegal(name) {
 			return javaError{"org.apache.kafka.common.errors.InvalidTopicException", "Topic name is invalid: '" + name + "'"}
 		}
 		if !slices.Contains(names, name) {
