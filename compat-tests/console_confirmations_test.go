@@ -77,6 +77,28 @@ func TestConsoleUndoesOffsetReset(t *testing.T) {
 	}
 }
 
+// The offsets of a large reset do not fit into a query, and a restart ends the session too.
+func TestConsoleUndoesLargeResetAfterRestart(t *testing.T) {
+	needTool(t, "chromium")
+	b, browser := startSecuredConsole(t), startBrowser(t)
+	callAsAdmin(t, b, `POST /v1/topics {"topic":"wide","partitions":300}`)
+	callAsAdmin(t, b, `POST /v1/records {"topic":"wide","partition":7,"value":"v"}`)
+	callAsAdmin(t, b, `POST /v1/groups/wide/offsets:reset {"topics":["wide:0-99"],"to":"earliest"}`)
+	offsets := func() string { return offsetsIn(callAsAdmin(t, b, "GET /v1/groups/wide")) }
+	before := offsets()
+	var address string
+	browse(t, browser, logInAt("http://"+b.admin, "admin", "secret"), b.consolePage("/group?name=wide"), resetAllToLatest(), activate(confirmButton),
+		shows("300 offsets reset"), pageSatisfies(`location.hash !== ""`), evaluate("location.href", &address), chromedp.Navigate("about:blank"))
+	b.kill9()
+	b.start()
+	browse(t, browser, chromedp.Navigate(address), pageSatisfies(`document.readyState === "complete"`), fillIn("user", "admin"), fillIn("password", "secret"),
+		activate("button.primary"), shows("read from the address"), pageSatisfies(`document.readyState === "complete"`), activate(resetButton),
+		shows("Restore offsets"), activate(confirmButton), shows("300 offsets reset"))
+	if got := offsets(); got != before || strings.Count(got, "committed") != 100 {
+		t.Errorf("the group had %s, and has %s after the undo", before, got)
+	}
+}
+
 // Each page of these tests comes from another node.
 func TestConsoleDoesWhatItPreviews(t *testing.T) {
 	c := startPlanCluster(t)
@@ -105,7 +127,7 @@ func (c *planCluster) undoLargeReset(t *testing.T) {
 	c.step(t, `POST /v1/records {"topic":"wide","partition":7,"value":"v"}`)
 	c.step(t, `POST /v1/groups/wide/offsets:reset {"topics":["wide:0-99"],"to":"earliest"}`)
 	before := offsetsIn(c.get(t, "/v1/groups/wide"))
-	browse(t, c.browser, c.page("/group?name=wide"), resetAllToLatest(), activate(confirmButton), shows("300 offsets reset"), pageSatisfies(`location.href.length < 200`),
+	browse(t, c.browser, c.page("/group?name=wide"), resetAllToLatest(), activate(confirmButton), shows("300 offsets reset"), pageSatisfies(`location.search.length < 200`),
 		activate("a.parent"), shows("Total lag"), runScript("history.back()"), restoreOffsets())
 	if got := offsetsIn(c.get(t, "/v1/groups/wide")); got != before || strings.Count(got, "committed") != 100 {
 		t.Errorf("the group had %s, and has %s after the undo", before, got)

@@ -28,3 +28,17 @@
     }
   }, { capture: true });
 }
+
+// Fields that are too long for a query are kept in the fragment of a page's address. The redirect after a login inherits the fragment.
+{
+  addEventListener("formdata", ({ target, formData }) => {
+    if (target.matches("[data-reads-fragment]")) {
+      new URLSearchParams(location.hash.slice(1)).forEach((value, name) => formData.append(name, value));
+    }
+  });
+  document.querySelector('form[action="/login"]')?.setAttribute("action", "/login" + location.hash);
+  const fragment = document.querySelector("[data-fragment]")?.dataset.fragment;
+  if (fragment) {
+    history.replaceState(null, "", "#" + fragment);
+  }
+}

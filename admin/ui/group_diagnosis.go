@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/internal/health/diagnosis"
+	"github.com/streambus/streambus/internal/text/topicname"
 )
 
 func diagnosisTone(d *v1.GroupDiagnosis) tone {
@@ -45,8 +46,9 @@ func diagnosisPart(g *v1.GroupDescription, mayDeleteOffsets bool) *part {
 		return nil
 	}
 	p := &part{Banner: &banner{diagnosisTone(d), diagnosisLabel(d), capitalized(d.GetSummary())}}
+	owned := g.Type != "share" // in a share group, any member may hold the record
 	if len(d.Partitions) > 0 {
-		p.Table = &table{Head: head("Topic", "Partition#", "First unread record", "Unread#", "Client ID", "Host", "Open transaction")}
+		p.Table = &table{Head: slices.Concat(head("Topic", "Partition#", "First unread record", "Unread#"), when(owned, head("Client ID", "Host")...), head("Open transaction"))}
 	}
 	for _, at := range d.Partitions {
 		record := orDash("")
@@ -57,8 +59,8 @@ func diagnosisPart(g *v1.GroupDescription, mayDeleteOffsets bool) *part {
 		if transaction == "" && at.ProducerId != nil {
 			transaction = fmt.Sprint("Producer ", *at.ProducerId)
 		}
-		p.Table.addRow(cell{Text: at.Topic, To: topicPage(at.Topic, "")}, number(at.Partition), record, number(at.Records),
-			orDash(exactName(at.GetClientId())), orDash(at.GetHost()), orDash(transaction))
+		p.Table.addRow(slices.Concat([]cell{{Text: at.Topic, To: topicPage(at.Topic, "")}, number(at.Partition), record, number(at.Records)},
+			when(owned, orDash(exactName(at.GetClientId())), orDash(at.GetHost())), []cell{orDash(transaction)})...)
 	}
 	for _, topic := range d.MissingTopics {
 		p.addLine("", link{"Topic " + topic + " does not exist.", ""})
@@ -126,7 +128,7 @@ func deleteOffsets(v *visit) (*plan, error) {
 	name, topic := v.exact("name"), v.get("topic")
 	v.Title = "Delete offsets of group " + exactName(name)
 	v.Parent = link{exactName(name), groupPage(name)}
-	if !isTopic(topic) {
+	if !topicname.IsLegal(topic) {
 		return nil, invalid("select a topic")
 	}
 	found, err := v.describeGroups([]string{name}, topic)

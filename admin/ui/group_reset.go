@@ -10,6 +10,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/rpc"
 )
 
 // resetForm offers the topics and partitions of a group, which may be nil.
@@ -76,7 +77,10 @@ func (v *visit) explainReset(group string, c offsetChanges, preview *part) bool 
 	if deletes {
 		preview.addLine("", link{"Where a partition has no offset, consumers start as those of a new group do.", ""})
 	}
-	found, _ := invoke[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: []string{group}, View: string(cli.GroupState)})
+	found, err := invoke[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: []string{group}, View: string(cli.GroupState)})
+	if err != nil && rpc.DetailOf(rpc.Error(err)).Name == "GROUP_ID_NOT_FOUND" {
+		preview.addLine("caution", link{"Group " + exactName(group) + " does not exist, so this reset creates it as a consumer group.", ""})
+	}
 	if len(found.GetGroups()) == 0 { // the reset creates it, and the API reports no operations for it
 		return true
 	}
@@ -102,11 +106,7 @@ func (v *visit) resolveReset(group string) (c offsetChanges, err error) {
 		wanted, err = parseOffsetChanges(v.pinned["offsets"])
 	case v.r.Form.Has("offsets") || v.r.Form.Has("plan"):
 		v.Title = "Restore offsets of group " + exactName(group)
-		wanted, err = v.earlierReset()
-		v.Command = v.restoreCommand(group, wanted)
-		for _, o := range wanted.rows {
-			o.Offset = previousOffset(o)
-		}
+		wanted, err = v.reversedReset(group)
 	default:
 		c.rows, err = v.resolveResetForm(group)
 	}
@@ -115,6 +115,9 @@ func (v *visit) resolveReset(group string) (c offsetChanges, err error) {
 	}
 	if err != nil {
 		return c, err
+	}
+	if v.pinned == nil {
+		v.warnOfLaterCommits(wanted.rows, c.rows)
 	}
 	described, _, err := v.lookUpTopics(c.topics()...)
 	c.topicIDs = map[string]string{}

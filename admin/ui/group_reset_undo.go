@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -9,11 +10,13 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/topicname"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// The result of a reset is a page that offers to undo it. Its address has the offsets, and so outlasts the nodes. If they are too many, it
-// names the plan instead, and the ledger has them.
+// The result of a reset is a page that offers to undo it. Its address has the offsets, and so outlasts the nodes. If they are too many for
+// a query, it names the plan, and the ledger has them. forms.js then copies them to the address's fragment, which no proxy sees, and submits
+// them from there once the ledger has lost them.
 
 // maxResultAddress keeps the header of a redirect within the 4 KiB that nginx allows.
 const maxResultAddress = 2000
@@ -39,7 +42,7 @@ func parseOffsetChanges(list []string) (offsetChanges, error) {
 	c := offsetChanges{topicIDs: map[string]string{}}
 	for _, value := range list {
 		words := strings.Split(value, " ")
-		if len(words) < 3 || !isTopic(words[0]) {
+		if len(words) < 3 || !topicname.IsLegal(words[0]) {
 			return c, invalid("the offsets %.60q are malformed", value)
 		}
 		c.topicIDs[words[0]] = words[1]
@@ -98,18 +101,62 @@ func (v *visit) reportReset(group string, committed offsetChanges, planned int) 
 	}
 }
 
+var errResetForgotten = kafkaproto.ErrResourceNotFound.With("the offsets of this reset are not available: " +
+	"open the whole address of its result, including the part after #")
+
 // earlierReset returns the reset that the address of a result names.
 func (v *visit) earlierReset() (offsetChanges, error) {
 	offsets := v.r.Form["offsets"]
-	if id := v.get("plan"); id != "" {
+	if id := v.get("plan"); id != "" && len(offsets) == 0 {
 		earlier, _ := v.outcomeOf(id)
 		offsets = earlier.Offsets
 	}
 	if len(offsets) == 0 {
-		return offsetChanges{}, kafkaproto.ErrResourceNotFound.With("the offsets of this reset are not available: another user made it, " +
-			"or the node of its preview has stopped or forgotten it")
+		return offsetChanges{}, errResetForgotten
 	}
 	return parseOffsetChanges(offsets)
+}
+
+// reversedReset returns the changes that undo an earlier reset. It omits the topics that are gone, unless none would remain.
+func (v *visit) reversedReset(group string) (offsetChanges, error) {
+	c, err := v.earlierReset()
+	if err != nil {
+		return c, err
+	}
+	topics := c.topics()
+	described, _, err := v.lookUpTopics(topics...)
+	if err != nil {
+		return c, err
+	}
+	isGone := func(topic string) bool { return described[topic].GetId() != c.topicIDs[topic] }
+	gone := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !isGone(topic) })
+	if len(gone) > 0 && len(gone) < len(topics) {
+		c.rows = slices.DeleteFunc(c.rows, func(o *v1.ResetOffset) bool { return isGone(o.Topic) })
+		v.add("").addLine("caution", link{"This undo omits the topics that were deleted or recreated, or that you may not describe: " + firstNames(gone) + ".", ""})
+	}
+	v.Command = v.restoreCommand(group, c)
+	for _, o := range c.rows {
+		o.Offset, o.Before = previousOffset(o), new(o.Offset)
+	}
+	return c, nil
+}
+
+// warnOfLaterCommits compares the dry run of an undo with the offsets that its reset has left.
+func (v *visit) warnOfLaterCommits(reversed, planned []*v1.ResetOffset) {
+	name := func(o *v1.ResetOffset) string { return fmt.Sprintf("%s:%d", o.Topic, o.Partition) }
+	left := map[string]int64{}
+	for _, o := range reversed {
+		left[name(o)] = previousOffset(o)
+	}
+	var moved []string
+	for _, o := range planned {
+		if offset, known := left[name(o)]; known && previousOffset(o) != offset && previousOffset(o) != o.Offset {
+			moved = append(moved, name(o))
+		}
+	}
+	if len(moved) > 0 {
+		v.add("").addLine("caution", link{"The group has moved since the reset, and this undo discards its position in " + firstNames(moved) + ".", ""})
+	}
 }
 
 // resetResult shows the offsets before and after a reset, and offers to undo it.
@@ -118,15 +165,21 @@ func resetResult(v *visit) error {
 	v.Title = "Offset reset of group " + exactName(name)
 	v.Parent = link{exactName(name), groupPage(name)}
 	changes, err := v.earlierReset()
-	if err != nil {
+	forgotten := v.get("plan") != "" && errors.Is(err, errResetForgotten)
+	if err != nil && !forgotten {
 		return err
 	}
 	undo := v.add("")
+	undo.Form = namedForm("/group:reset", name, "Restore previous offsets…", append(hidden("offsets", v.r.Form["offsets"]...), hidden("plan", v.r.Form["plan"]...)...)...)
+	if forgotten {
+		undo.addLine("", link{"The offsets of this reset are read from the address of this page. The preview shows them.", ""})
+		undo.Form.ReadsFragment = true
+		return nil
+	}
 	undo.addLine("faint", link{"To undo the reset later, keep the address of this page.", ""})
 	if v.r.Form.Has("plan") {
-		undo.addLine("faint", link{"With this many partitions, the address does not outlast a restart of the nodes. The command below does.", ""})
+		undo.Form.Fragment = url.Values{"offsets": changes.format()}.Encode()
 	}
-	undo.Form = namedForm("/group:reset", name, "Restore previous offsets…", append(hidden("offsets", v.r.Form["offsets"]...), hidden("plan", v.r.Form["plan"]...)...)...)
 	v.add("").Table = resetTable("Previous offset#", changes.rows)
 	v.Command = v.restoreCommand(name, changes)
 	return nil

@@ -34,7 +34,7 @@ func keyQueuesPart(order *v1.KeyOrder) *part {
 	for _, q := range order.Queues {
 		key, until := orDash(""), orDash("")
 		if q.Key != nil {
-			key = cell{Text: shortened(previewCell(q.Key, q.KeyEncoding).Text, shortKey), Class: "code long"}
+			key = cell{Text: cmp.Or(shortened(previewCell(q.Key, q.KeyEncoding).Text, shortKey), `""`), Class: "code long"}
 		}
 		if at, err := time.Parse(time.RFC3339, q.GetUntil()); err == nil {
 			until = timestamp(timestamppb.New(at))

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/streambus/streambus/internal/text/topicname"
 )
 
 // page is the data that page.html renders.
@@ -119,6 +121,9 @@ type form struct {
 	// Confirms is set if the form applies a preview. If that was a POST, to which a browser cannot go back, Back replaces it in the history.
 	Confirms bool
 	Back     string
+	// Fragment has fields that a script keeps in the fragment of the page's address. A form with ReadsFragment submits those.
+	Fragment      string
+	ReadsFragment bool
 }
 
 // field is an input. Its kind is text if it has none.
@@ -196,7 +201,7 @@ func (c cell) Classes() string {
 
 // Segments splits a long name after its dots and underscores, where a line may break.
 func (c cell) Segments() (segments []string) {
-	if len(c.Text) < longWord || !isTopic(c.Text) {
+	if len(c.Text) < longWord || !topicname.IsLegal(c.Text) {
 		return []string{c.Text}
 	}
 	for segment := range strings.SplitAfterSeq(c.Text, ".") {

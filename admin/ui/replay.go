@@ -16,6 +16,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/internal/text/topicname"
 )
 
 const (
@@ -164,14 +165,7 @@ func (p *replayCount) Send(msg any) error {
 
 // maybeTopic guesses whether a header value is a topic name. It excludes numbers and dates.
 func maybeTopic(s string) bool {
-	return isTopic(s) && strings.ContainsFunc(s, func(c rune) bool { return c >= 'A' })
-}
-
-// isTopic reports whether s is a valid topic name.
-func isTopic(s string) bool {
-	return s != "" && s != "." && s != ".." && len(s) <= 249 && !strings.ContainsFunc(s, func(c rune) bool {
-		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-'
-	})
+	return topicname.IsLegal(s) && strings.ContainsFunc(s, func(c rune) bool { return c >= 'A' })
 }
 
 // replayRecords plans to produce records again.
@@ -330,7 +324,7 @@ func (p *replayCount) destinations(source *v1.TopicDescription, targets map[stri
 			records += p.counts[name]
 			pinned.Add("target", name)
 		}
-		if note.Class == "bad" && isTopic(name) {
+		if note.Class == "bad" && topicname.IsLegal(name) {
 			pinned.Add("skipped", name)
 		}
 		preview.Table.addRow(cell{Text: name, To: topicPage(name, "")}, number(p.counts[name]), note)
@@ -353,7 +347,7 @@ func (p *replayCount) destinations(source *v1.TopicDescription, targets map[stri
 
 func topicsOf(counts map[string]int64) (topics []string) {
 	for _, t := range slices.Sorted(maps.Keys(counts)) {
-		if isTopic(t) {
+		if topicname.IsLegal(t) {
 			topics = append(topics, t)
 		}
 	}

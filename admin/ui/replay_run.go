@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/admin/internal/plans"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/internal/text/timetext"
+	"github.com/streambus/streambus/internal/text/topicname"
 )
 
 // A replay runs within its request, and so under the user's limits and credential. After each batch, it saves a checkpoint in two places:
@@ -124,7 +125,7 @@ func (r *replayRun) needsPreview(reason string) error {
 func (r *replayRun) onRecord(record *v1.Record) error {
 	target := r.target(record)
 	keepsPartition, planned := r.targets[target]
-	if r.wants(record) && !planned && isTopic(target) && !slices.Contains(r.v.pinned["skipped"], target) { // the count was incomplete
+	if r.wants(record) && !planned && topicname.IsLegal(target) && !slices.Contains(r.v.pinned["skipped"], target) { // the count was incomplete
 		return cmp.Or(r.write(), r.needsPreview("topic "+target+" was not in the preview"))
 	}
 	r.advance(record)

@@ -1,6 +1,9 @@
 package ui
 
-import "strings"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 // tone is the color of a badge or banner. Its value is a CSS class.
 type tone string
@@ -41,10 +44,7 @@ func stateBadge(state string) cell {
 	return badge(toneOf(state), capitalized(state))
 }
 
-// capitalized expects ASCII.
 func capitalized(s string) string {
-	if s == "" {
-		return ""
-	}
-	return strings.ToUpper(s[:1]) + s[1:]
+	_, size := utf8.DecodeRuneInString(s)
+	return strings.ToUpper(s[:size]) + s[size:]
 }

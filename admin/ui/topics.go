@@ -107,9 +107,9 @@ func retention(t *v1.Topic) cell {
 	return numeric(strings.Join(limits, " / "))
 }
 
-func when(is bool, words ...string) []string {
+func when[T any](is bool, items ...T) []T {
 	if is {
-		return words
+		return items
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package ui
 import (
 	"encoding/json"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,5 +116,28 @@ func TestValuesOfSchemasBecomeTrees(t *testing.T) {
 	}
 	if n := treeOfValue("", make([]any, 2*maxNodes), 0, &nodeBudget{}); len(n.Kids) != maxNodes-1 || !n.More {
 		t.Errorf("%d pieces, more: %v", len(n.Kids), n.More)
+	}
+}
+
+func TestDiagnosisShowsLowerBound(t *testing.T) {
+	const summary = "≥ 28 unread records"
+	if got := diagnosisPart(&v1.GroupDescription{Diagnosis: &v1.GroupDiagnosis{Summary: new(summary)}}, false).Banner.Text; got != summary {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestDiagnosisNamesNoMemberOfShareGroup(t *testing.T) {
+	for kind, named := range map[string]bool{"consumer": true, "share": false} {
+		d := &v1.GroupDiagnosis{Partitions: []*v1.UnreadPosition{{Topic: "jobs", ClientId: new("idle"), Host: new("host")}}}
+		table := diagnosisPart(&v1.GroupDescription{Type: kind, Diagnosis: d}, false).Table
+		if row := table.Rows[0]; len(row) != len(table.Head) || slices.ContainsFunc(row, func(c cell) bool { return c.Text == "idle" }) != named {
+			t.Errorf("%s: %+v", kind, table)
+		}
+	}
+}
+
+func TestEmptyBlockedKeyIsVisible(t *testing.T) {
+	if got := keyQueuesPart(&v1.KeyOrder{Queues: []*v1.KeyQueue{{Key: new("")}}}).Table.Rows[0][0].Text; got != `""` {
+		t.Errorf("got %q", got)
 	}
 }

@@ -245,6 +245,38 @@ func TestConsoleDoesNotRestoreOffsetsOfRecreatedTopic(t *testing.T) {
 	})
 }
 
+func TestConsoleUndoNamesWhatHasChangedSinceTheReset(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		_, u := startAPI(t)
+		fill(u)
+		u.must("POST /v1/topics", `{"topic":"deleted"}`)
+		u.must("POST /v1/topics", `{"topic":"recreated"}`)
+		_, result := u.confirm("/group:reset", "name", "billing", "other", "orders deleted recreated", "to", "earliest")
+		previewsUndo := func(texts ...string) string {
+			t.Helper()
+			status, page := u.post("/group:reset", submitted(result)...)
+			u.expectPage(status, page, 200, texts...)
+			return page
+		}
+		if page := previewsUndo("Reset 4 offsets"); strings.Contains(page, "has moved") || strings.Contains(page, "omits") || strings.Contains(page, "does not exist") {
+			t.Errorf("false alarm: %s", page)
+		}
+
+		u.must("POST /v1/topics/orders/records?partition=1", "later")
+		u.must("POST /v1/groups/billing/offsets:reset", `{"topics":["orders:1"],"to":"latest"}`)
+		u.must("DELETE /v1/topics/deleted", "")
+		u.must("DELETE /v1/topics/recreated", "")
+		u.must("POST /v1/topics", `{"topic":"recreated"}`)
+		status, page := u.post("/group:reset", fieldsOf(previewsUndo("discards its position in orders:1.", "describe: deleted, recreated."))...)
+		u.expectPage(status, page, 200, "2 offsets reset")
+		u.expect("GET /v1/groups/billing", "", 200, `"totalLag":1`)
+
+		u.must("DELETE /v1/groups/billing", "")
+		previewsUndo("does not exist, so this reset creates it")
+	})
+}
+
 func TestConsoleWarnsAboutFirstAndLastACL(t *testing.T) {
 	t.Parallel()
 	for _, open := range []bool{true, false} {
