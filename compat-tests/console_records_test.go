@@ -106,9 +106,9 @@ func TestConsoleRecordList(t *testing.T) {
 		oldest := uneven.newest(nil)
 		slices.Reverse(oldest)
 		uneven.produce(1, func(int) (int, time.Duration) { return 0, 48 * time.Hour })
-		browse(t, browser, b.consolePage("/topics/uneven"), shows("Newest 100 of 421 records"))
+		browse(t, browser, b.consolePage("/topics/uneven"), shows("Newest 100 of up to 421 records"))
 		loadMoreUntil(t, browser, 100, uneven.newest(nil))
-		browse(t, browser, fillIn("order", "oldest"), activate("form:has([name=order]) button"), shows("First 100 of 421 records"))
+		browse(t, browser, fillIn("order", "oldest"), activate("form:has([name=order]) button"), shows("First 100 of up to 421 records"))
 		auditPage(t, browser, script, "/records-oldest")
 		loadMoreUntil(t, browser, 100, append(oldest, "0:300"))
 	})
@@ -119,6 +119,22 @@ func TestConsoleRecordList(t *testing.T) {
 		browse(t, browser, pageSatisfies(every+`.indeterminate && !`+every+`.checked`), activate(`[aria-label="Select all"]`),
 			activate(`form[action$="/replay"] .fields button`), shows("300 records selected"),
 			b.consolePage(search), activate(`.search a[href*="/replay"]`), shows(fmt.Sprint(len(matches), " records selected")))
+	})
+	t.Run("all matches of the last records are the listed ones", func(t *testing.T) {
+		busy := newOrderLog(b, "busy", 2)
+		next := func(i int) (int, time.Duration) { return i % 2, 0 }
+		busy.produce(10, next)
+		browse(t, browser, b.consolePage("/topics/busy?from=-2"), shows("4 records"))
+		busy.produce(10, next)
+		var export, replay string
+		browse(t, browser, evaluate(`document.querySelector("a[download]").getAttribute("href")`, &export),
+			evaluate(`document.querySelector(".search a[href*='/replay']").getAttribute("href")`, &replay), activate("[data-follow]"), shows("Live tail: 10 new records"))
+		if got := b.call("GET", replay+"&into=busy", ""); !strings.Contains(got, "Offsets: 0:3-5, 1:3-5.") {
+			t.Errorf("the preview of the replay is %s", got)
+		}
+		if got := b.call("GET", export, ""); strings.Count(got, `"key"`) != 4 || !strings.Contains(got, `"k6"`) {
+			t.Errorf("the export is %s", got)
+		}
 	})
 	t.Run("a replay goes where its form and its result say", func(t *testing.T) {
 		newOrderLog(b, "first", 1)
@@ -164,6 +180,49 @@ func TestConsoleRecordList(t *testing.T) {
 	})
 }
 
+func TestConsoleKeepsTicksOnTheirRecords(t *testing.T) {
+	notKafka(t)
+	needTool(t, "chromium")
+	b := startBroker(t)
+	// A browser loads a page again on Back unless it has kept it, which it does only for some pages and for a few minutes.
+	browser := startBrowser(t, chromedp.Flag("disable-back-forward-cache", true))
+	orders := newOrderLog(b, "orders", 1)
+	produce := func(count int) { orders.produce(count, func(int) (int, time.Duration) { return 0, 0 }) }
+	const ticked = `all("[name=record]:checked").map((box) => box.value)`
+	produce(5)
+
+	t.Run("after Back", func(t *testing.T) {
+		browse(t, browser, b.consolePage("/topics/orders"), activate(`[value="0:3"]`), activate(`form[action$="/replay"] .fields button`), shows("1 record selected"))
+		produce(2)
+		var got []string
+		browse(t, browser, runScript(`history.back()`), lists(orders.newest(nil)), pageSatisfies(`performance.getEntriesByType("navigation")[0].loadEventEnd > 0`),
+			evaluate(ticked, &got))
+		if len(got) > 0 && !slices.Equal(got, []string{"0:3"}) {
+			t.Errorf("the tick of 0:3 is now on %q", got)
+		}
+	})
+	t.Run("in a tail that drops rows", func(t *testing.T) {
+		browse(t, browser, b.consolePage("/topics/orders"), activate("[data-follow]"), shows("Live tail: 0 new records"))
+		before := len(orders.orders)
+		follow := func(count int) {
+			produce(count)
+			browse(t, browser, shows(fmt.Sprintf("Live tail: %d new record", len(orders.orders)-before)))
+		}
+		follow(3)
+		chosen := fmt.Sprint("0:", before+1)
+		browse(t, browser, activate(fmt.Sprintf("[value=%q]", chosen)))
+		for range 7 {
+			follow(90)
+		}
+		var got, last []string
+		browse(t, browser, evaluate(ticked, &got),
+			evaluate(`all("tbody:first-of-type tr").slice(-3).map((row) => row.dataset.omitted ?? row.querySelector(".place").textContent)`, &last))
+		if want := []string{"131", chosen, "1"}; !slices.Equal(got, []string{chosen}) || !slices.Equal(last, want) {
+			t.Errorf("%q is ticked, and the tail ends with %q, want %q", got, last, want)
+		}
+	})
+}
+
 // A quota makes the scan for late records outlast the page's request.
 func TestConsoleMarksProvisionalRows(t *testing.T) {
 	notKafka(t)
@@ -206,6 +265,9 @@ func TestConsoleWithOfflinePartitions(t *testing.T) {
 
 	browse(t, browser, b.consolePage("/topics/orders?from=1h"), shows("no leader responds"))
 	loadMoreUntil(t, browser, 100, online)
+
+	const without = " · without the partitions that were offline"
+	browse(t, browser, shows("200 records"+without), activate("[data-follow]"), shows("Live tail: 0 new records"+without))
 }
 
 func TestConsoleTailLeadsToLoginAfterLogout(t *testing.T) {

@@ -62,12 +62,20 @@ function search(box) {
     row.append(make("td", `${count.toLocaleString("en")} not shown. Reload to list them.`, { className: "mark", colSpan: section.querySelector("tr").cells.length }));
     return count > 0 ? [row] : [];
   };
-  // prepend drops only rows of the tail, and leaves their number in their place.
+  // prepend drops only rows of the tail that are not ticked, and leaves their number in their place.
   const prepend = (update) => {
     followed.prepend(...rowsOf(update), ...gap(update.omitted));
-    const dropped = Array.from(followed.rows).slice(update.flood ? maxRowsInFlood : maxRows);
-    dropped.forEach((row) => row.remove());
-    followed.append(...gap(dropped.reduce((sum, row) => sum + Number(row.dataset.omitted ?? !row.matches(".opened")), 0)));
+    let dropped = 0;
+    for (const row of Array.from(followed.rows).slice(update.flood ? maxRowsInFlood : maxRows)) {
+      if (row.querySelector("[name=record]:checked")) {
+        row.before(...gap(dropped));
+        dropped = 0;
+      } else {
+        dropped += Number(row.dataset.omitted ?? !row.matches(".opened"));
+        row.remove();
+      }
+    }
+    followed.append(...gap(dropped));
     if (!followed.isConnected) {
       body.before(followed);
     }

@@ -25,6 +25,9 @@ const (
 	maxRangesBytes       = 6000             // of offset ranges or a cursor in a URL; nginx rejects one above 8 KiB
 )
 
+// withoutOffline ends the status of a search that lacks partitions, and that of its tail.
+const withoutOffline = " · without the partitions that were offline when the search began"
+
 var isolationLevels = []string{"read_uncommitted", "read_committed"}
 
 // search finds one page of records. search_merge.go explains how.
@@ -86,6 +89,9 @@ func (v *visit) selection(topic string) (*v1.ReadRequest, error) {
 	}
 	request.From = pinAge(v.get("from"))
 	request.Until = pinAge(v.get("to"))
+	if isReversed(request.From, request.Until) {
+		return request, invalid("from: %.40q is later than %.40q in To: swap them", v.get("from"), v.get("to"))
+	}
 	if p := v.get("partition"); p != "" && p != "all" {
 		n, err := strconv.ParseInt(p, 10, 32)
 		if err != nil || n < 0 {
@@ -103,6 +109,19 @@ func pinAge(position string) string {
 		return timetext.Format(at)
 	}
 	return position
+}
+
+// isReversed reports whether two positions are both offsets or both times, and the first is the later one.
+func isReversed(from, to string) bool {
+	first, fromErr := strconv.ParseInt(from, 10, 64)
+	last, toErr := strconv.ParseInt(to, 10, 64)
+	if fromErr == nil || toErr == nil {
+		return fromErr == nil && toErr == nil && first > last
+	}
+	now := time.Now()
+	start, fromErr := timetext.Parse(from, now)
+	end, toErr := timetext.Parse(to, now)
+	return fromErr == nil && toErr == nil && start.After(end)
 }
 
 // query returns the fields of the selection and further ones, as names and values.
@@ -179,7 +198,20 @@ func (s *search) begin(ctx context.Context, t *v1.TopicDescription, cursor strin
 		}
 		s.tail = s.listQuery(tail.String(), "follow", "true")
 	}
+	if strings.HasPrefix(r.From, "-") && !s.Incomplete {
+		s.pinOffsets()
+	}
 	return err
+}
+
+// pinOffsets replaces a start that counts back from the end with the offsets of the search, if they fit into a URL beside a cursor.
+// Otherwise its export and its replay would count back again, and take other records than the listed ones.
+func (s *search) pinOffsets() {
+	r := s.selection
+	at := s.Times.AppendTo(cli.FormatRanges(s.unread))
+	if len(s.unread) > 0 && len(buildURL("", "at", strings.Join(at, ","))) <= maxRangesBytes/2 {
+		s.selection = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: at, Announce: true}
+	}
 }
 
 // runFor is run for a page, which shows what was found until a timeout.
@@ -222,6 +254,7 @@ func (s *search) progress() progress {
 	if s.oldestFirst {
 		first = "First "
 	}
+	total := "up to " + plural(int(s.total), "record") // compaction and transaction markers leave offsets without one
 	switch all := s.selection.Filter == "" && s.Times == nil; {
 	case all && len(s.Ranges) == 0:
 		p.Text = plural(int(s.Found), "record")
@@ -230,9 +263,12 @@ func (s *search) progress() progress {
 	case p.Runs:
 		p.Text = "Scanned " + grouped(scanned) + " of " + grouped(s.total) + ", matched " + grouped(s.Found+int64(len(s.candidates)))
 	case all:
-		p.Text = first + grouped(s.Found) + " of " + plural(int(s.total), "record")
+		p.Text = first + grouped(s.Found) + " of " + total
 	default:
-		p.Text = first + grouped(s.Found) + " matches in " + plural(int(s.total), "record")
+		p.Text = first + grouped(s.Found) + " matches in " + total
+	}
+	if s.Incomplete {
+		p.Text += withoutOffline
 	}
 	return p
 }

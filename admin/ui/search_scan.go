@@ -78,13 +78,15 @@ type caveats struct {
 	undecoded, undecodedBefore int64 // in all calls of Read, and in the earlier ones
 	decodeError                string
 	gap                        *v1.SkippedOffsets // the first
-	misread                    string             // see ReadProgress.FilterWarning
+	moreGaps                   bool
+	misread                    string // see ReadProgress.FilterWarning
 }
 
 func (c *caveats) note(p *v1.ReadProgress) {
 	c.undecoded = c.undecodedBefore + p.GetUndecoded()
 	c.decodeError = cmp.Or(c.decodeError, p.GetDecodeError())
 	c.misread = cmp.Or(p.GetFilterWarning(), c.misread)
+	c.moreGaps = c.moreGaps || (c.gap != nil && p.Skipped != nil)
 	c.gap = cmp.Or(c.gap, p.Skipped)
 }
 
@@ -95,6 +97,9 @@ func (c *caveats) warning() string {
 	}
 	if c.gap != nil {
 		sentences = append(sentences, "Topic "+c.gap.Message+".")
+	}
+	if c.moreGaps {
+		sentences = append(sentences, "Further offsets are missing too.")
 	}
 	if c.undecoded > 0 {
 		sentences = append(sentences, capitalized(recordfilter.Incomplete(c.undecoded, c.decodeError))+".")

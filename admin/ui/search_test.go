@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"slices"
@@ -235,6 +236,41 @@ func TestCursorOfAnotherTopicIsRejected(t *testing.T) {
 	for _, text := range []string{c.encode(), "x", c.Cursor.String()} {
 		if err := c.decode(text, &v1.TopicDescription{Id: "recreated"}); err == nil {
 			t.Errorf("%s is accepted", text)
+		}
+	}
+}
+
+func TestReversedRangeIsRejected(t *testing.T) {
+	for query, reversed := range map[string]bool{
+		"from=10m&to=1h": true, "from=2026-02-01&to=2026-01-31": true, "from=20&to=10": true,
+		"from=1h&to=10m": false, "from=1h&to=1h": false, "from=10&to=10": false, "from=-5&to=1h": false, "from=1h&to=10": false,
+		"from=latest&to=1h": false, "from=20": false, "from=1h": false, "to=1h": false,
+	} {
+		v := &visit{r: &http.Request{}}
+		v.r.Form, _ = url.ParseQuery(query)
+		if _, err := v.selection("orders"); (err != nil) != reversed {
+			t.Errorf("%s: %v", query, err)
+		}
+	}
+}
+
+func TestStatusDoesNotTakeOffsetsForRecords(t *testing.T) {
+	m := &modelTopic{random: rand.New(rand.NewPCG(0, 0)), partitions: [][]*v1.Record{make([]*v1.Record, 850)}}
+	for i := range int64(150) {
+		m.add(0, modelEpoch+i, "")
+	}
+	_, first := m.page(t, "")
+	if _, last := m.page(t, first.Next); first.Text != "Newest 100 of up to 1,000 records" || last.Text != "150 records" {
+		t.Errorf("the pages of a compacted topic say %q and %q", first.Text, last.Text)
+	}
+}
+
+func TestWarningDoesNotTakeFirstGapForAll(t *testing.T) {
+	var c caveats
+	for i, gap := range []*v1.SkippedOffsets{{Message: "first"}, nil, {Message: "second"}, nil} {
+		c.note(&v1.ReadProgress{Skipped: gap})
+		if got := c.warning(); !strings.Contains(got, "first") || strings.Contains(got, "Further") != (i >= 2) {
+			t.Errorf("after message %d: %s", i, got)
 		}
 	}
 }

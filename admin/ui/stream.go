@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -128,13 +129,17 @@ func (t *liveTail) Send(msg any) (err error) {
 		t.list.admit(m.Record)
 		return nil
 	}
-	if t.cursor == nil {
-		t.found = m.Progress.Found
-	}
+	first := t.cursor == nil
 	t.applyProgress(m.Progress)
 	t.cursor, err = readcursor.Parse(m.Progress.Cursor)
 	if err != nil {
 		return err
+	}
+	if first {
+		t.found = m.Progress.Found
+	}
+	if first && t.cursor.Fixed { // the tail does not wait for the other partitions
+		t.leaders.request = &v1.ReadRequest{Topic: t.list.selection.Topic, Partitions: slices.Collect(maps.Keys(t.cursor.Ranges))}
 	}
 	return t.flush()
 }
@@ -162,6 +167,9 @@ func (t *liveTail) flush() error {
 	u.progress = progress{
 		Text: "Live tail: " + plural(int(t.found), "new record") + t.leaders.notice(), Share: 100, Runs: true,
 		Next: s.listQuery(next.String(), "follow", "true"), Warning: t.warning(),
+	}
+	if next.Fixed {
+		u.Text += withoutOffline
 	}
 	return s.send(u)
 }
