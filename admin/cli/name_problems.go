@@ -66,6 +66,8 @@ func (a ACL) ResourceProblems() NameProblems {
 		return problemf("No topic can match %.300q: a name has up to %d ASCII letters, digits, '.', '_' and '-'", name, topicname.MaxLength)
 	case a.ResourceType == "USER" && literal:
 		return PrincipalProblems(name)
+	case strings.HasPrefix(name, "*"):
+		return problemf("The * in %.300q is not a wildcard, and no pattern type matches a suffix: add an ACL for each name", name)
 	}
 	return invisibleProblems("resource name", name)
 }

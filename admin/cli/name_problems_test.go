@@ -28,6 +28,7 @@ func TestACLProblems(t *testing.T) {
 		{ResourceName: "*-dlq"}:                                 "No topic can match",
 		{ResourceName: strings.Repeat("x", 250)}:                "No topic can match",
 		{ResourceType: "GROUP", ResourceName: "billing-*"}:      "not a wildcard",
+		{ResourceType: "GROUP", ResourceName: "*-dev"}:          "an ACL for each name",
 		{ResourceType: "GROUP", ResourceName: "billing\u200b"}:  `differs from "billing"`,
 		{ResourceType: "USER", ResourceName: "user:bob"}:        `write "User:bob"`,
 		{Principal: "User:*"}:                                   "",
