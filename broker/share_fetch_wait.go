@@ -44,6 +44,8 @@ type shareFetch struct {
 	waiter   *partition.Waiter
 	waiting  []waitingShare
 	timer    env.Timer
+	began    time.Time // when the timer was started
+	ordered  bool      // the group is ordered by key
 }
 
 // shareResult holds the records acquired from one partition, or its error.
@@ -75,10 +77,9 @@ func (f *shareFetch) begin() {
 	} else {
 		f.waiter = partition.NewWaiter(func() { f.s.tasks.Run(f.acquireAgain) })
 		f.register()
+		f.began = f.s.env.Clock.Now()
 		f.timer = f.s.env.Clock.AfterFunc(f.maxWait, f.expire)
-		if f.acquire(false) { // records that arrived before the waiter was registered
-			f.finish()
-		}
+		f.acquireOrWait() // records may have arrived before the waiter was registered
 	}
 	f.mu.Unlock()
 	f.partDone()
@@ -107,8 +108,23 @@ func (f *shareFetch) acquireAgain() {
 		return
 	}
 	f.waiter.Arm()
+	f.acquireOrWait()
+}
+
+// acquireOrWait finishes a waiting fetch if it can. Otherwise it shortens the wait if the member's own locks hold up keys.
+func (f *shareFetch) acquireOrWait() {
 	if f.acquire(false) {
 		f.finish()
+		return
+	}
+	if !f.ordered {
+		return
+	}
+	for _, w := range f.waiting {
+		if limit, ok := f.s.deliveries.MaxWait(w.key, f.session.member, f.began); ok && limit < f.maxWait {
+			f.maxWait = limit
+			f.timer.Reset(max(f.began.Add(limit).Sub(f.s.env.Clock.Now()), 0))
+		}
 	}
 }
 
@@ -183,6 +199,7 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		}
 	}
 	o := f.s.deliveries.Options(f.session.group)
+	f.ordered = o.OrderByKey
 	if !ignoreMinBytes && f.minBytes > 1 && !f.enough(parts, &o) {
 		return urgent || !anyKnown
 	}
@@ -210,9 +227,6 @@ func (f *shareFetch) acquire(ignoreMinBytes bool) bool {
 		if err != nil || len(got.Taken) > 0 {
 			f.results = append(f.results, shareResult{tp: tp, Got: got, err: err})
 			urgent = true
-		}
-		if got.MaxWait > 0 {
-			f.maxWait = min(f.maxWait, got.MaxWait)
 		}
 		bytes += got.Bytes
 		if got.Postponed {

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -340,4 +341,45 @@ func TestFetchDoesNotWaitForItsOwnMembersAcknowledgement(t *testing.T) {
 			t.Errorf("another member has fetched %d times", n)
 		}
 	})
+}
+
+func TestWaitForAnOwnAcknowledgementIsAlwaysShort(t *testing.T) {
+	for name, tc := range map[string]struct {
+		minBytes               int32
+		producedLate, handover bool
+	}{
+		"with min bytes":                     {minBytes: 2},
+		"the successor arrives in the fetch": {producedLate: true},
+		"before a planned leader change":     {handover: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				b := startOrdered(t, "a1")
+				if !tc.producedLate {
+					b.produceKeyed("a2")
+				}
+				anna := b.share("anna")
+				anna.wants(anna.await(), "0: 0-0/1 [a1]")
+				if tc.handover {
+					var handover sync.WaitGroup
+					defer handover.Wait()
+					handover.Go(func() { b.state.Partitions.FinishAppends(t.Context()) })
+					time.Sleep(time.Millisecond)
+				}
+				req := anna.request()
+				req.MinBytes, req.MaxWaitMillis = tc.minBytes, 5000
+				sent, id := time.Now(), anna.send(req)
+				if tc.producedLate {
+					time.Sleep(time.Second)
+					sent = time.Now()
+					b.produceKeyed("a2")
+				}
+				anna.wants(anna.show(anna.receive(id, req).(*kmsg.ShareFetchResponse)), "")
+				if waited := time.Since(sent); waited >= time.Second {
+					t.Errorf("the fetch waited for %v", waited)
+				}
+				anna.acknowledge(0, "1")
+			})
+		})
+	}
 }

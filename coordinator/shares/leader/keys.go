@@ -20,7 +20,7 @@ const (
 	bytesPerKey = 200
 	// indexReadBytes is the size of one read for keys.
 	indexReadBytes = 256 << 10
-	// minBlockingWait is the lowest Got.MaxWait.
+	// minBlockingWait is the lowest result of MaxWait.
 	minBlockingWait = 5 * time.Millisecond
 )
 
@@ -49,7 +49,6 @@ func (sp *sharePartition) acquireOrdered(o *Options, w *Wanted) (got Got, again 
 	if sp.closeErr == nil && len(due.taken) > 0 {
 		return due.alone(), again, nil
 	}
-	got.MaxWait = sp.maxWait(w.Member)
 	return got, again, cmp.Or(sp.closeErr, due.err, err)
 }
 
@@ -64,12 +63,20 @@ func (sp *sharePartition) storeLocks(member string, got *Got) {
 	}
 }
 
-// maxWait returns Got.MaxWait for a member that has acquired nothing. mu is held.
-func (sp *sharePartition) maxWait(member string) time.Duration {
-	if age, ok := sp.d.BlockingFor(sp.l.Clock.Now(), member); ok {
-		return max(age, minBlockingWait)
+// MaxWait limits a wait that began at a time. ok is true if records may be waiting for the member's own acknowledgement: franz-go fetches
+// while its application works, and cannot acknowledge until that fetch returns. The limit grows with the lock's age, so few fetches are empty.
+func (l *Leader) MaxWait(k shares.Key, member string, began time.Time) (limit time.Duration, ok bool) {
+	sp := l.find(k)
+	if sp == nil {
+		return 0, false
 	}
-	return 0
+	sp.mu.Lock()
+	defer sp.mu.Unlock()
+	if sp.d == nil || sp.closeErr != nil {
+		return 0, false
+	}
+	age, ok := sp.d.BlockingFor(began, member)
+	return max(age, minBlockingWait), ok
 }
 
 // RestartLocks must precede a response with records whose Got.Stored has yielded nil. The response may have waited for other writes, and a

@@ -50,9 +50,6 @@ type Got struct {
 	Postponed bool
 	// Stored is nil unless the group is ordered by key. The member may then get the records only after it has yielded nil.
 	Stored <-chan error
-	// MaxWait limits the request's wait, unless it is 0. It is set if records may be waiting for the member's own acknowledgement: franz-go
-	// fetches while its application works, and cannot acknowledge until that fetch returns. It grows with the lock's age, so few fetches are empty.
-	MaxWait time.Duration
 }
 
 // Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
@@ -80,7 +77,6 @@ func (l *Leader) Take(k shares.Key, part *partition.Partition, o *Options, w *Wa
 		return got, nil
 	case sp.reading:
 		sp.blocked.add(w.Waiter)
-		got.MaxWait = sp.maxWait(w.Member)
 		sp.mu.Unlock()
 		return got, nil
 	}
