@@ -54,16 +54,15 @@ func handleShareFetch(server *Server, r *request) {
 			return
 		}
 	default:
-		f.session, err = s.next(r.conn, key, several, epoch)
+		// Java closes a session that has no partitions left with a fetch, even while its application processes records from it.
+		keepLocks := epoch == lastShareEpoch && s.deliveries.Options(key.group).OrderByKey
+		f.session, err = s.next(r.conn, key, several, keepLocks, epoch)
 	}
 	if err != nil {
 		s.reject(r, err)
 		return
 	}
 	f.first, f.last = req.ShareSessionEpoch == firstShareEpoch, req.ShareSessionEpoch == lastShareEpoch
-	if f.last && s.deliveries.Options(key.group).OrderByKey {
-		s.keepLocks(f.session)
-	}
 	if !f.last {
 		var fits bool
 		if f.partitions, fits = s.update(f.session, named, forgotten(req)); !fits {

@@ -33,7 +33,7 @@ func handleShareAcknowledge(server *Server, r *request) {
 	case several:
 		session, err = s.anySession(shareSessionKey{*req.GroupID, *req.MemberID}, last)
 	default:
-		session, err = s.next(r.conn, shareSessionKey{*req.GroupID, *req.MemberID}, false, req.ShareSessionEpoch)
+		session, err = s.next(r.conn, shareSessionKey{*req.GroupID, *req.MemberID}, false, false, req.ShareSessionEpoch)
 	}
 	if err != nil {
 		s.reject(r, err)

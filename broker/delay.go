@@ -48,18 +48,14 @@ func (l *offsetListing) addWaiting(part *partition.Partition, p *kmsg.ListOffset
 
 // addBackoffs serves kafkaproto.TagBackoffs, which lists a share group's records in redelivery backoff.
 func (l *offsetListing) addBackoffs(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
-	p.UnknownTags.Each(func(tag uint32, body []byte) {
-		if tag != kafkaproto.TagBackoffs {
-			return
-		}
-		resp, err := l.listBackoffs(part, body)
-		if err != nil {
+	if body, ok := kafkaproto.Tagged(&p.UnknownTags, kafkaproto.TagBackoffs); ok {
+		if resp, err := l.listBackoffs(part, body); err != nil {
 			out.ErrorCode = kafkaproto.Code(err)
-			return
+		} else {
+			encoded, _ := json.Marshal(resp) // numbers always encode
+			out.UnknownTags.Set(kafkaproto.TagBackoffs, encoded)
 		}
-		encoded, _ := json.Marshal(resp) // numbers always encode
-		out.UnknownTags.Set(tag, encoded)
-	})
+	}
 }
 
 func (l *offsetListing) listBackoffs(part *partition.Partition, body []byte) (resp backoffpage.Response, err error) {

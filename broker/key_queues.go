@@ -15,16 +15,13 @@ import (
 
 // addKeyQueues serves keyqueues.Tag, which describes the look-ahead of share groups that are ordered by key.
 func (l *offsetListing) addKeyQueues(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
-	p.UnknownTags.Each(func(tag uint32, body []byte) {
-		if tag != keyqueues.Tag {
-			return
-		}
+	if body, ok := kafkaproto.Tagged(&p.UnknownTags, keyqueues.Tag); ok {
 		if resp, err := l.listKeyQueues(part, body); err != nil {
 			out.ErrorCode = kafkaproto.Code(err)
 		} else if len(resp.Groups) > 0 {
 			keyqueues.Set(&out.UnknownTags, resp)
 		}
-	})
+	}
 }
 
 func (l *offsetListing) listKeyQueues(part *partition.Partition, body []byte) (resp keyqueues.Response, err error) {

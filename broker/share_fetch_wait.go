@@ -174,7 +174,7 @@ func (f *shareFetch) finish() {
 
 // awaitStored withholds records if their acquisition cannot be stored. That is no error: the member fetches again.
 func (f *shareFetch) awaitStored(g *shareResult) {
-	if <-g.Stored != nil {
+	if !<-g.Stored {
 		g.Got = leader.Got{Read: g.Read}
 	}
 	f.partDone()

@@ -12,7 +12,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/coordinator/shares"
-	"github.com/streambus/streambus/coordinator/shares/delivery"
+	"github.com/streambus/streambus/internal/extension/keyqueues"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -79,9 +79,9 @@ func TestOrderedGroupDeliversOneRecordOfEachKey(t *testing.T) {
 		anna := b.share("anna")
 		anna.wants(anna.await(), "0: 0-0/1 2-4/1 [a1 b1 -1 -2]")
 		anna.wants(anna.poll(), "")
-		got, _ := b.server.sharing.deliveries.LookAhead(b.shareKey(), 1)
-		if len(got.Queues) != 1 || got.Records != 8 || got.Full ||
-			got.Queues[0] != (delivery.KeyQueue{Blocked: 3, Count: 1, State: delivery.Locked, Member: "anna", Until: got.Queues[0].Until}) {
+		got := b.server.sharing.deliveries.KeyQueues(b.shareKey(), 1)
+		if len(got.Queues) != 1 || got.State != keyqueues.Open ||
+			got.Queues[0] != (keyqueues.Queue{Blocked: 3, Deliveries: 1, State: "locked", Member: "anna", Until: got.Queues[0].Until}) {
 			t.Errorf("%+v", got)
 		}
 		anna.acknowledge(0, "2-311")
@@ -187,7 +187,7 @@ func TestBatchWithoutReadableKeysIsDeliveredInOffsetOrder(t *testing.T) {
 		for at := range int64(4) {
 			anna.acquires(fmt.Sprintf("0: %d-%[1]d/1", at))
 			anna.wants(anna.poll(), "")
-			if got, _ := b.server.sharing.deliveries.LookAhead(b.shareKey(), 1); !got.Barrier {
+			if got := b.server.sharing.deliveries.KeyQueues(b.shareKey(), 1); got.State != keyqueues.Barrier {
 				t.Errorf("at %d: %+v", at, got)
 			}
 			anna.acknowledge(at, "1")
@@ -207,7 +207,7 @@ func TestLookAheadEndsAtItsLimit(t *testing.T) {
 			for at := range int64(limit / 10) {
 				anna.wants(anna.await(), fmt.Sprintf("0: %d-%[1]d/1 [hot]", at))
 				anna.wants(anna.poll(), "")
-				if got, _ := deliveries.LookAhead(b.shareKey(), 1); !got.Full || got.Records != limit-int(at) {
+				if got := deliveries.KeyQueues(b.shareKey(), 1); got.State != keyqueues.Full || got.Queues[0].Blocked != limit-int(at)-1 {
 					t.Fatalf("a budget of %d, at %d: %+v", budget, at, got)
 				}
 				anna.acknowledge(at, "1")

@@ -120,8 +120,8 @@ func (s *shareSession) removeFrom(all *shareServer) {
 
 // next looks up a request's session, and validates and increments its epoch. Forwarded connections skip the epoch
 // check, because each node sees only some of the requests that a client sends to a gateway. If several is set, the
-// session must be the connection's own.
-func (s *shareServer) next(c *conn, key shareSessionKey, several bool, epoch int32) (*shareSession, error) {
+// session must be the connection's own. If keepLocks is set, a session that the request closes ends like a lost one.
+func (s *shareServer) next(c *conn, key shareSessionKey, several, keepLocks bool, epoch int32) (*shareSession, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := slices.IndexFunc(s.sessions[key], func(session *shareSession) bool { return !several || session.conn == c })
@@ -131,7 +131,7 @@ func (s *shareServer) next(c *conn, key shareSessionKey, several bool, epoch int
 	session := s.sessions[key][i]
 	switch {
 	case epoch == lastShareEpoch:
-		session.closing = true
+		session.closing = !keepLocks
 	case several:
 		session.closing = false // see anySession
 	case c.forwarded:
@@ -143,14 +143,6 @@ func (s *shareServer) next(c *conn, key shareSessionKey, several bool, epoch int
 		session.epoch++
 	}
 	return session, nil
-}
-
-// keepLocks makes a session that a ShareFetch closes end like a lost one. Java closes a session that has no partitions left in this way, even
-// while its application processes records from it.
-func (s *shareServer) keepLocks(session *shareSession) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	session.closing = false
 }
 
 // anySession returns one of a member's several sessions, for a ShareAcknowledge. That request does not tell for which virtual broker it

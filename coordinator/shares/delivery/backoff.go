@@ -34,7 +34,9 @@ const maxKafkaRanges = 10_000
 func (d *Delivery) parks() bool { return d.o.Backoff > 0 || d.waiting.records > 0 || d.keys != nil }
 
 // firstParked returns the lowest parked offset, or the maximum offset if there is none.
-func (d *Delivery) firstParked() kafkaproto.Offset { return min(d.waiting.first(), d.blocked.first()) }
+func (d *Delivery) firstParked() kafkaproto.Offset {
+	return min(d.waiting.firstFrom(0), d.blocked.firstFrom(0))
+}
 
 // beginBackoff delays a span if it has just become available. The jitter is a multiplicative hash of the time alone:
 // records that fail together are due together, and one read of their batch serves them all.

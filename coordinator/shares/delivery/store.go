@@ -87,7 +87,7 @@ func (d *Delivery) Written(now time.Time, ok bool) int64 {
 		switch s.pendingWrite = 0; {
 		case !ok:
 			s.state, s.cause = shares.Acquired, 0
-		case s.state == shares.Acquired: // the member gets the records now
+		case s.state == shares.Acquired: // the write may have outlasted the lock, which must hold until RestartLocks
 			s.lockExpiry = now.Add(d.o.LockFor)
 		default:
 			s.member, s.lockExpiry = "", time.Time{}

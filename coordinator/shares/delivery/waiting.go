@@ -86,15 +86,7 @@ func (w *waitingSet) relative(t time.Time) time.Duration {
 	return t.Sub(w.origin)
 }
 
-// first returns the lowest waiting offset, or the maximum offset if there is none.
-func (w *waitingSet) first() kafkaproto.Offset {
-	if w.records == 0 {
-		return math.MaxInt64
-	}
-	return w.list.Chunks(0)[0].Ranges[0].first
-}
-
-// firstFrom is like first, but ignores the offsets below from.
+// firstFrom returns the lowest waiting offset from an offset on, or the maximum offset if there is none.
 func (w *waitingSet) firstFrom(from kafkaproto.Offset) kafkaproto.Offset {
 	for e := range w.list.From(from) {
 		return max(e.first, from)

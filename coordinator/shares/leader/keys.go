@@ -24,8 +24,6 @@ const (
 	minBlockingWait = 5 * time.Millisecond
 )
 
-var errLocksLost = kafkaproto.ErrNotLeaderOrFollower.With("the records were released during the fetch")
-
 // acquireOrdered is acquire for a group that is ordered by key. It reads the keys of new records, and then acquires free ones as if they
 // were retries. again is true if it has stopped reading early, so that waiting requests must try again.
 //
@@ -54,12 +52,12 @@ func (sp *sharePartition) acquireOrdered(o *Options, w *Wanted) (got Got, again 
 
 // storeLocks makes a result wait until its acquisitions are stored. mu is held.
 func (sp *sharePartition) storeLocks(member string, got *Got) {
-	stored := make(chan error, 1)
+	stored := make(chan bool, 1)
 	got.Stored = stored
 	if write, ok := sp.d.StoreLocks(member, got.Taken); ok {
-		sp.pendingAcks = append(sp.pendingAcks, pendingAck{write, func(err error) { stored <- err }})
+		sp.pendingAcks = append(sp.pendingAcks, pendingAck{write, func(err error) { stored <- err == nil }})
 	} else {
-		stored <- errLocksLost
+		stored <- false
 	}
 }
 
@@ -79,7 +77,7 @@ func (l *Leader) MaxWait(k shares.Key, member string, began time.Time) (limit ti
 	return max(age, minBlockingWait), ok
 }
 
-// RestartLocks must precede a response with records whose Got.Stored has yielded nil. The response may have waited for other writes, and a
+// RestartLocks must precede a response with records whose Got.Stored has yielded true. The response may have waited for other writes, and a
 // member counts its locks from there. If the result is false, the member must not get the records.
 func (l *Leader) RestartLocks(k shares.Key, member string, taken []delivery.Taken) bool {
 	sp := l.find(k)
@@ -196,18 +194,4 @@ func (f *scanResult) keys(from kafkaproto.Offset, limit int) (out []delivery.Key
 		}
 	}
 	return out, nil
-}
-
-// LookAhead describes the keys of an ordered share partition, with up to limit queues. Full and Barrier are only set if they withhold
-// records. loaded is false if no member has a session with this leader.
-func (l *Leader) LookAhead(k shares.Key, limit int) (a delivery.LookAhead, loaded bool) {
-	o := l.Options(k.Group)
-	sp := l.find(k)
-	if sp == nil || !l.inspectLoaded(k, &o, func(d *delivery.Delivery) { a = d.LookAhead(l.Clock.Now(), limit) }) {
-		return a, false
-	}
-	if (a.Full || a.Barrier) && sp.part.Available(a.Next, o.ReadCommitted) == 0 {
-		a.Full, a.Barrier = false, false
-	}
-	return a, true
 }

@@ -48,8 +48,8 @@ type Got struct {
 	Taken []delivery.Taken
 	// Postponed indicates that nothing was acquired because of partition.ReadResult.Postponed.
 	Postponed bool
-	// Stored is nil unless the group is ordered by key. The member may then get the records only after it has yielded nil.
-	Stored <-chan error
+	// Stored is nil unless the group is ordered by key. The member may then get the records only after it has yielded true.
+	Stored <-chan bool
 }
 
 // Take acquires available records of a partition for a member. o is the group's options. If there are none, or the
