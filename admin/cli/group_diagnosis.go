@@ -188,7 +188,7 @@ func (g *GroupDescription) writeDiagnosis(w io.Writer) error {
 		}
 		if p.Records > 0 && p.Offset >= 0 && (d.Warning || p.State == diagnosis.Stuck) {
 			flags := fmt.Sprintf("--partition %d --offset %d --count 1", p.Partition, p.Offset)
-			lines = append(lines, "    show the record: "+commandOn("consume", p.Topic, flags))
+			lines = append(lines, "    show the first uncommitted record: "+commandOn("consume", p.Topic, flags))
 		}
 	}
 	for _, topic := range d.MissingTopics {

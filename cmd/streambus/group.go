@@ -57,7 +57,7 @@ offset. A dash means no value.
 
 The diagnosis below the table says how long the oldest unread record has waited, and warns if that exceeds the group's
 lag.objective.ms or if retention removes unread records. It lists the partitions that are not current, with their member and
-the command that shows the record. With -o json, it has these facts for every partition.
+the command that shows the first uncommitted record. With -o json, it has these facts for every partition.
 
 For a share group that is ordered by key, it shows the ten keys with the longest queues. Showing a key needs READ on its topic.`,
 		Example: `  streambus group describe billing

@@ -166,7 +166,7 @@ var (
 		"Until retention or `streambus topic delete-records` removes these offsets, the partitions cannot be compacted, moved or given more replicas", ""}
 	// Options.Groups makes groupLagging a Warning.
 	groupLagging = &Check{"group_lagging", Info, "Consumer groups miss their objective, or lose unread records to retention",
-		"`streambus group describe GROUP` names the record, the member and the cause. If the wait is intended, set the group's `lag.objective.ms`", "GroupBehind"}
+		"`streambus group describe GROUP` names the first uncommitted record, the member and any known cause. If the wait is intended, set the group's `lag.objective.ms`", "GroupBehind"}
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
 		"Start the consumers. Only if they are retired, delete the group and its offsets with `streambus group delete GROUP`", ""}
 	groupOffsetsUnused = &Check{"group_offsets_unused", Info, "Groups have offsets of topics that they no longer read",
