@@ -28,7 +28,7 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	existing, err := findACLs(ctx, t.aclRequestor(client), wanted)
+	existing, err := findACLs(ctx, t.requestor(client), wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 	}
 	var errs []error
 	for chunk := range slices.Chunk(missing, maxACLs) {
-		added, err := createACLs(ctx, t.aclRequestor(client), chunk)
+		added, err := createACLs(ctx, t.requestor(client), chunk)
 		changes, errs = append(changes, added...), append(errs, err)
 	}
 	slices.SortFunc(changes, func(a, b ACLChange) int { return compareACLs(a.ACL, b.ACL) })
@@ -113,7 +113,7 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	found, err := func() (ACLList, error) {
 		ctx, cancel := context.WithTimeout(ctx, t.timeout())
 		defer cancel()
-		return findACLs(ctx, t.aclRequestor(client), selection)
+		return findACLs(ctx, t.requestor(client), selection)
 	}()
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	defer cancel()
 	var errs []error
 	for chunk := range slices.Chunk(found, maxACLs) {
-		removed, err := deleteACLs(ctx, t.aclRequestor(client), chunk)
+		removed, err := deleteACLs(ctx, t.requestor(client), chunk)
 		changes, errs = append(changes, removed...), append(errs, err)
 	}
 	return changes, errors.Join(errs...)

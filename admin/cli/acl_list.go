@@ -23,7 +23,7 @@ func ListACLs(ctx context.Context, t Target, s ACLSelection) (ACLList, error) {
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	return findACLs(ctx, t.aclRequestor(client), selection)
+	return findACLs(ctx, t.requestor(client), selection)
 }
 
 // maxDescribedResources is the number of resources beyond which one request for all ACLs is cheaper than a request for each.

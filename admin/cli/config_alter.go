@@ -118,11 +118,11 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	defer cancel()
 	a := &AlteredConfigs{Kind: o.Resource.Kind, Name: o.Resource.Name, DryRun: o.DryRun, Changes: withoutSensitiveValues(o)}
 	if !o.Blind {
-		if err := addPreviousValues(ctx, t.requestor(client), AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
+		if err := addPreviousValues(ctx, t.requestor(client, o.Resource), AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
 			return nil, err
 		}
 	}
-	if err := alterConfigs(ctx, t.requestor(client), o.Resource, o.Changes, o.DryRun); err != nil {
+	if err := alterConfigs(ctx, t.requestor(client, o.Resource), o.Resource, o.Changes, o.DryRun); err != nil {
 		return nil, fmt.Errorf("alter configs of %v: %w", o.Resource, err)
 	}
 	if o.DryRun && !o.Blind {

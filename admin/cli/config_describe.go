@@ -130,7 +130,7 @@ func DescribeConfigs(ctx context.Context, t Target, o DescribeConfigsOptions) (C
 			return nil, err
 		}
 	}
-	found, err := fetchConfigs(ctx, t.requestor(client), resources, o.Verbose)
+	found, err := fetchConfigs(ctx, t.requestor(client, resources...), resources, o.Verbose)
 	list := ConfigDescriptions{}
 	for _, r := range resources {
 		if entries, ok := found[r]; ok {

@@ -56,7 +56,7 @@ func DiffConfigs(ctx context.Context, t Target, r, other ConfigResource) (*Confi
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	found, err := fetchConfigs(ctx, client, resources, false)
+	found, err := fetchConfigs(ctx, t.requestor(client, resources...), resources, false)
 	if err != nil {
 		return nil, err
 	}

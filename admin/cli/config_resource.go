@@ -70,6 +70,10 @@ func parseConfigKind(kind string) (string, error) {
 
 func (r ConfigResource) kmsgType() kmsg.ConfigResourceType { return configTypes[r.Kind] }
 
+func (r ConfigResource) namesBroker() bool {
+	return r.Name != "" && (r.Kind == "broker" || r.Kind == "broker-logger")
+}
+
 // listResources lists all resources of a kind: topics and brokers from the metadata, the others by ListConfigResources (key 74).
 func listResources(ctx context.Context, admin *kadm.Client, kind string) ([]ConfigResource, error) {
 	var list []ConfigResource

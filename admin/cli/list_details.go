@@ -44,7 +44,7 @@ func (l TopicList) AddDetails(ctx context.Context, t Target) error {
 	failed := l.addSizes(ctx, client, brokers, timeout)
 	for _, id := range brokers {
 		if fromBroker, _ := BrokerError(failed[id]); failed[id] == nil || fromBroker != nil {
-			l.addConfigs(ctx, client.Broker(int(id)), timeout)
+			l.addConfigs(ctx, cmp.Or(t.home(client), client.Broker(int(id))), timeout)
 			break
 		}
 	}

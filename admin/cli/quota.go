@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // QuotaNames are the quotas that Kafka has. Only the first one is for addresses.
@@ -60,16 +62,13 @@ func (p QuotaParts) cell(kind string) string {
 	return *name
 }
 
-// kadm returns the entity for requests.
-func (p QuotaParts) kadm() kadm.ClientQuotaEntity {
+func (p QuotaParts) String() string {
 	var e kadm.ClientQuotaEntity
 	for _, kind := range slices.Sorted(maps.Keys(p)) {
 		e = append(e, kadm.ClientQuotaEntityComponent{Type: kind, Name: p[kind]})
 	}
-	return e
+	return e.String()
 }
-
-func (p QuotaParts) String() string { return p.kadm().String() }
 
 // Quotas are those of one entity, by name.
 type Quotas struct {
@@ -100,32 +99,36 @@ func ListQuotas(ctx context.Context, t Target, e QuotaEntity) (QuotaList, error)
 	if err != nil {
 		return nil, err
 	}
-	admin, done, err := t.admin(ctx)
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	return describeQuotas(ctx, admin, parts, false)
+	return describeQuotas(ctx, t.requestor(client), parts, false)
 }
 
 // describeQuotas returns the quotas of entities that have the parts, or, if strict, only these parts.
-func describeQuotas(ctx context.Context, admin *kadm.Client, parts QuotaParts, strict bool) (QuotaList, error) {
-	var components []kadm.DescribeClientQuotaComponent
+func describeQuotas(ctx context.Context, client requestor, parts QuotaParts, strict bool) (QuotaList, error) {
+	req := kmsg.NewPtrDescribeClientQuotasRequest()
+	req.Strict = strict
 	for kind, name := range parts {
-		c := kadm.DescribeClientQuotaComponent{Type: kind, MatchName: name, MatchType: 0}
+		c := kmsg.DescribeClientQuotasRequestComponent{EntityType: kind, Match: name, MatchType: kmsg.QuotasMatchTypeExact}
 		if name == nil {
-			c.MatchType = 1
+			c.MatchType = kmsg.QuotasMatchTypeDefault
 		}
-		components = append(components, c)
+		req.Components = append(req.Components, c)
 	}
-	found, err := admin.DescribeClientQuotas(ctx, strict, components)
+	resp, err := req.RequestWith(ctx, client)
+	if err == nil {
+		err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list quotas: %w", err)
 	}
 	list := QuotaList{}
-	for _, f := range found {
+	for _, f := range resp.Entries {
 		q := Quotas{Entity: QuotaParts{}, Quotas: map[string]float64{}}
 		for _, c := range f.Entity {
 			q.Entity[c.Type] = c.Name
@@ -197,14 +200,14 @@ func AlterQuotas(ctx context.Context, t Target, o AlterQuotasOptions) (*AlteredQ
 	if err != nil {
 		return nil, err
 	}
-	admin, done, err := t.admin(ctx)
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	existing, err := describeQuotas(ctx, admin, parts, true)
+	existing, err := describeQuotas(ctx, t.requestor(client), parts, true)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +218,7 @@ func AlterQuotas(ctx context.Context, t Target, o AlterQuotasOptions) (*AlteredQ
 	if err := o.Entity.Problems().Err(); err != nil && len(existing) == 0 && !o.Force {
 		return nil, err
 	}
-	if err := alterQuotas(ctx, admin, a); err != nil {
+	if err := alterQuotas(ctx, t.requestor(client), a); err != nil {
 		return nil, err
 	}
 	return a, nil
@@ -276,25 +279,26 @@ func (a *AlteredQuotas) compare(existing QuotaList, all bool) error {
 	return nil
 }
 
-func alterQuotas(ctx context.Context, admin *kadm.Client, a *AlteredQuotas) error {
-	entry := kadm.AlterClientQuotaEntry{Entity: a.Entity.kadm()}
+func alterQuotas(ctx context.Context, client requestor, a *AlteredQuotas) error {
+	var entry kmsg.AlterClientQuotasRequestEntry
+	for _, kind := range slices.Sorted(maps.Keys(a.Entity)) {
+		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: a.Entity[kind]})
+	}
 	for _, c := range a.Changes {
-		op := kadm.AlterClientQuotaOp{Key: c.Name, Remove: c.Value == nil}
+		op := kmsg.AlterClientQuotasRequestEntryOp{Key: c.Name, Remove: c.Value == nil}
 		if c.Value != nil {
 			op.Value = *c.Value
 		}
 		entry.Ops = append(entry.Ops, op)
 	}
-	alter := admin.AlterClientQuotas
-	if a.DryRun {
-		alter = admin.ValidateAlterClientQuotas
-	}
-	responses, err := alter(ctx, []kadm.AlterClientQuotaEntry{entry})
-	if err == nil && len(responses) == 0 {
+	req := kmsg.NewPtrAlterClientQuotasRequest()
+	req.Entries, req.ValidateOnly = append(req.Entries, entry), a.DryRun
+	resp, err := req.RequestWith(ctx, client)
+	if err == nil && len(resp.Entries) == 0 {
 		err = errors.New("empty response from the broker")
 	}
 	if err == nil {
-		err = withMessage(responses[0].Err, responses[0].ErrMessage)
+		err = kafkaError(resp.Entries[0].ErrorCode, resp.Entries[0].ErrorMessage)
 	}
 	if err != nil {
 		return fmt.Errorf("alter quotas of %v: %w", a.Entity, err)

@@ -122,7 +122,7 @@ func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplica
 	a := &AlteredTopicAndReplicas{}
 	a.AlteredTopic = AlteredTopic{Name: o.Name, DryRun: o.DryRun, Partitions: o.Partitions, Before: len(details[o.Name].Partitions), Configs: changes}
 	if len(changes) > 0 {
-		if err := addPreviousValues(short, client, AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
+		if err := addPreviousValues(short, t.requestor(client), AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
 			return nil, err
 		}
 	}
@@ -178,7 +178,7 @@ func (o *AlterTopicAndReplicasOptions) execute(ctx context.Context, client *kgo.
 		done.Partitions = o.Partitions
 	}
 	if len(plan.Configs) > 0 {
-		if err := alterConfigs(ctx, client, ConfigResource{"topic", o.Name}, plan.Configs, false); err != nil {
+		if err := alterConfigs(ctx, t.requestor(client), ConfigResource{"topic", o.Name}, plan.Configs, false); err != nil {
 			return failed(err)
 		}
 	}
@@ -224,7 +224,7 @@ func (o *AlterTopicOptions) validate(ctx context.Context, client *kgo.Client, t 
 	if len(changes) == 0 {
 		return nil
 	}
-	return alterConfigs(ctx, client, ConfigResource{"topic", o.Name}, changes, true)
+	return alterConfigs(ctx, t.requestor(client), ConfigResource{"topic", o.Name}, changes, true)
 }
 
 func (o *AlterTopicOptions) addPartitions(ctx context.Context, client *kgo.Client, t Target, dryRun bool) error {
@@ -242,7 +242,7 @@ func (o *AlterTopicOptions) addPartitions(ctx context.Context, client *kgo.Clien
 		}
 	}
 	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, t.requestor(client))
 	if err != nil {
 		return err
 	}

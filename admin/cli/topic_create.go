@@ -61,7 +61,7 @@ func CreateTopic(ctx context.Context, t Target, o CreateTopicOptions) (*CreatedT
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, t.requestor(client))
 	if err != nil {
 		return nil, fmt.Errorf("create topic %s: %w", o.Name, err)
 	}

@@ -55,7 +55,7 @@ func DeleteTopics(ctx context.Context, t Target, o DeleteTopicsOptions) (*Delete
 		topic.Topic = kmsg.StringPtr(name)
 		req.Topics = append(req.Topics, topic)
 	}
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, t.requestor(client))
 	if err != nil {
 		return nil, fmt.Errorf("delete topics: %w", err)
 	}

@@ -118,20 +118,29 @@ func offsetCell(v *int64) string {
 // DescribeTopics describes the named topics, or all that are not internal. If some fail, it returns the others and an error that joins
 // the reasons.
 func DescribeTopics(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
-	return describeTopics(ctx, t, names, addOffsets, addConfigs)
+	return describeTopics(ctx, t, names, withConfigs)
 }
 
 // DescribeTopicsWithoutConfigs is DescribeTopics, but faster: DescribeConfigs cannot be limited to the overridden configs.
 func DescribeTopicsWithoutConfigs(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
-	return describeTopics(ctx, t, names, addOffsets)
+	return describeTopics(ctx, t, names, withOffsets)
 }
 
 // DescribeTopicMetadata is DescribeTopics without configs and offsets. It does not wait for partition leaders.
 func DescribeTopicMetadata(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
-	return describeTopics(ctx, t, names)
+	return describeTopics(ctx, t, names, metadataOnly)
 }
 
-func describeTopics(ctx context.Context, t Target, names []string, parts ...func(context.Context, *kadm.Client, TopicDescriptions)) (TopicDescriptions, error) {
+// topicDetail is how much describeTopics fetches. Each level includes the ones before it.
+type topicDetail int
+
+const (
+	metadataOnly topicDetail = iota
+	withOffsets
+	withConfigs
+)
+
+func describeTopics(ctx context.Context, t Target, names []string, detail topicDetail) (TopicDescriptions, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
 		return nil, err
@@ -157,10 +166,11 @@ func describeTopics(ctx context.Context, t Target, names []string, parts ...func
 		}
 		list = append(list, describeTopic(d))
 	}
-	for _, add := range parts {
-		add(ctx, admin, list)
-	}
-	if len(parts) > 0 {
+	if detail >= withOffsets {
+		addOffsets(ctx, admin, list)
+		if detail == withConfigs && len(list) > 0 && clusterSupportsAPI(ctx, admin, describeConfigsKey) {
+			addConfigs(ctx, t.requestor(client), list)
+		}
 		addDelayed(ctx, client, list)
 		addPacking(ctx, client, list)
 	}
@@ -218,27 +228,21 @@ func (p *PartitionDescription) offset(listed kadm.ListedOffsets, topic string, e
 
 // addConfigs adds the properties that are set on the topics. It ignores errors, because the rest of the description is useful
 // without them.
-func addConfigs(ctx context.Context, admin *kadm.Client, list TopicDescriptions) {
-	if len(list) == 0 || !clusterSupportsAPI(ctx, admin, describeConfigsKey) {
-		return
-	}
-	names := make([]string, len(list))
+func addConfigs(ctx context.Context, client requestor, list TopicDescriptions) {
+	resources := make([]ConfigResource, len(list))
 	for i := range list {
-		names[i] = list[i].Name
+		resources[i] = ConfigResource{"topic", list[i].Name}
 	}
-	resources, err := admin.DescribeTopicConfigs(ctx, names...)
-	if err != nil {
-		return
-	}
-	for i := range list {
-		r, err := resources.On(list[i].Name, nil)
-		if err != nil || r.Err != nil {
+	found, _ := fetchConfigs(ctx, client, resources, false)
+	for i, r := range resources {
+		entries, ok := found[r]
+		if !ok {
 			continue
 		}
 		list[i].Configs = map[string]string{}
-		for _, c := range r.Configs {
-			if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
-				list[i].Configs[c.Key] = c.MaybeValue()
+		for _, e := range entries {
+			if e.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				list[i].Configs[e.Name] = value(e.Value)
 			}
 		}
 	}

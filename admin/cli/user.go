@@ -1,7 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/sha512"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // SCRAMMechanisms are the mechanisms of passwords that the cluster stores.
@@ -55,32 +62,42 @@ func (l CredentialList) WriteTable(w io.Writer) error {
 // ListUsers returns the users who have a password in the cluster, or those of some names (DescribeUserScramCredentials, key 50). If some do
 // not exist, it returns the others and an error that joins the reasons.
 func ListUsers(ctx context.Context, t Target, names []string) (CredentialList, error) {
-	admin, done, err := t.admin(ctx)
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	return describeUsers(ctx, admin, distinct(names)...)
+	return describeUsers(ctx, t.requestor(client), distinct(names)...)
 }
 
-func describeUsers(ctx context.Context, admin *kadm.Client, names ...string) (CredentialList, error) {
-	users, err := admin.DescribeUserSCRAMs(ctx, names...)
+func describeUsers(ctx context.Context, client requestor, names ...string) (CredentialList, error) {
+	req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	for _, name := range names {
+		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
+	}
+	resp, err := req.RequestWith(ctx, client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list users: %w", err)
 	}
+	slices.SortFunc(resp.Results, func(a, b kmsg.DescribeUserSCRAMCredentialsResponseResult) int { return cmp.Compare(a.User, b.User) })
 	list := CredentialList{}
 	var errs []error
-	for _, u := range users.Sorted() {
-		if u.Err != nil {
-			errs = append(errs, fmt.Errorf("user %s: %w", u.User, withMessage(u.Err, u.ErrMessage)))
+	for _, u := range resp.Results {
+		if err := kafkaError(u.ErrorCode, u.ErrorMessage); err != nil {
+			errs = append(errs, fmt.Errorf("user %s: %w", u.User, err))
 		}
-		slices.SortFunc(u.CredInfos, func(a, b kadm.CredInfo) int { return int(a.Mechanism) - int(b.Mechanism) })
-		for _, c := range u.CredInfos {
-			list = append(list, Credential{User: u.User, Mechanism: c.Mechanism.String(), Iterations: c.Iterations})
+		for _, c := range u.CredentialInfos {
+			list = append(list, Credential{User: u.User, Mechanism: kadm.ScramMechanism(c.Mechanism).String(), Iterations: c.Iterations})
 		}
 	}
+	slices.SortFunc(list, func(a, b Credential) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism))
+	})
 	return list, errors.Join(errs...)
 }
 
@@ -160,7 +177,7 @@ func SetPassword(ctx context.Context, t Target, o PasswordOptions) (CredentialLi
 
 // setPasswords sets the password of the credentials that choose derives from the existing ones.
 func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(CredentialList) (CredentialList, error)) (CredentialList, error) {
-	admin, done, err := t.admin(ctx)
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +185,7 @@ func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(
 	existing, err := func() (CredentialList, error) {
 		ctx, cancel := context.WithTimeout(ctx, t.timeout())
 		defer cancel()
-		return describeUsers(ctx, admin, o.User)
+		return describeUsers(ctx, t.requestor(client), o.User)
 	}()
 	if err != nil && !errors.Is(err, kerr.ResourceNotFound) {
 		return nil, err
@@ -194,8 +211,7 @@ func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(
 		if o.Iterations > 0 {
 			c.Iterations = o.Iterations
 		}
-		upsert := kadm.UpsertSCRAM{User: c.User, Mechanism: scramMechanisms[c.Mechanism], Iterations: c.Iterations, Password: password}
-		if err := alterUser(ctx, admin, nil, []kadm.UpsertSCRAM{upsert}); err != nil {
+		if err := alterUser(ctx, t.requestor(client), c, &password); err != nil {
 			return set, fmt.Errorf("set password of %s for %s: %w", c.User, c.Mechanism, err)
 		}
 		set = append(set, c)
@@ -216,20 +232,30 @@ func (o *PasswordOptions) check() error {
 	return err
 }
 
-func alterUser(ctx context.Context, admin *kadm.Client, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
-	responses, err := admin.AlterUserSCRAMs(ctx, remove, set)
+// alterUser sets the password of a credential, or removes the credential if password is nil.
+func alterUser(ctx context.Context, client requestor, c Credential, password *string) error {
+	req, mechanism := kmsg.NewPtrAlterUserSCRAMCredentialsRequest(), scramMechanisms[c.Mechanism]
+	if password == nil {
+		req.Deletions = []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: c.User, Mechanism: int8(mechanism)}}
+	} else {
+		hash, salt := sha256.New, []byte(rand.Text())
+		if mechanism == kadm.ScramSha512 {
+			hash = sha512.New
+		}
+		salted, err := pbkdf2.Key(hash, *password, salt, int(c.Iterations), hash().Size())
+		if err != nil {
+			return err
+		}
+		req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: c.User, Mechanism: int8(mechanism), Iterations: c.Iterations, Salt: salt, SaltedPassword: salted}}
+	}
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return err
 	}
-	if len(responses) == 0 {
+	if len(resp.Results) == 0 {
 		return errors.New("empty response from the broker")
 	}
-	for _, a := range responses {
-		if a.Err != nil {
-			return withMessage(a.Err, a.ErrMessage)
-		}
-	}
-	return nil
+	return kafkaError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
 }
 
 // RemoveUsers deletes the credentials of users, for some mechanisms or all (AlterUserScramCredentials, key 51). Connections stay
@@ -242,21 +268,21 @@ func RemoveUsers(ctx context.Context, t Target, names, mechanisms []string) (Cre
 	if len(names) == 0 {
 		return nil, usagef("no user specified")
 	}
-	admin, done, err := t.admin(ctx)
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	existing, err := describeUsers(ctx, admin, distinct(names)...)
+	existing, err := describeUsers(ctx, t.requestor(client), distinct(names)...)
 	errs := []error{err}
 	removed := CredentialList{}
 	for _, c := range existing {
 		if len(mechanisms) > 0 && !slices.Contains(mechanisms, c.Mechanism) {
 			continue
 		}
-		if err := alterUser(ctx, admin, []kadm.DeleteSCRAM{{User: c.User, Mechanism: scramMechanisms[c.Mechanism]}}, nil); err != nil {
+		if err := alterUser(ctx, t.requestor(client), c, nil); err != nil {
 			errs = append(errs, fmt.Errorf("remove %s of user %s: %w", c.Mechanism, c.User, err))
 			continue
 		}
