@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -18,6 +21,24 @@ func TestEntrypointPrintsSourcesAndHidesPasswords(t *testing.T) {
 	t.Setenv("KAFKA_CLIENT_PASSWORDS", "hush")
 	out := must(t, "", "entrypoint", "--print", "--image-data-dir", t.TempDir())
 	if !strings.Contains(out, "(KAFKA_CFG_LISTENERS)") || !strings.Contains(out, "cluster.scram.users") || strings.Contains(out, "hush") {
+		t.Error(out)
+	}
+}
+
+// The tests that start the image need Docker, which continuous integration lacks.
+func TestEntrypointAcceptsTheArgumentsOfTheImagesScript(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "streambus"), []byte("#!/bin/sh\nprintf '%s\\n' \"$@\"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	script := exec.CommandContext(t.Context(), "bash", "../../docker/files/etc/kafka/docker/run", "--print", "--image-data-dir", dir)
+	script.Env = []string{"PATH=" + dir}
+	args, err := script.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := must(t, "", strings.Split(strings.TrimSuffix(string(args), "\n"), "\n")...)
+	if !strings.Contains(out, "localhost:9092") {
 		t.Error(out)
 	}
 }
