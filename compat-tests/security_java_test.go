@@ -1,9 +1,12 @@
 package compat
 
 import (
+	"encoding/asn1"
+	"encoding/hex"
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -31,8 +34,15 @@ func TestJavaStillMatchesFixtures(t *testing.T) {
 		end := strings.LastIndexByte(line, '\t')
 		questions[i], known[i] = line[:end], line[end+1:]
 	}
+	var asked strings.Builder
+	for _, question := range questions {
+		if subject, ok := strings.CutPrefix(question, "subject\t"); ok {
+			question = "subject\t" + withUTF8Strings(t, subject)
+		}
+		asked.WriteString(question + "\n")
+	}
 	input := filepath.Join(t.TempDir(), "questions")
-	if err := os.WriteFile(input, []byte(strings.Join(questions, "\n")+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(input, []byte(asked.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	program, err := filepath.Abs("java/SecurityAnswers.java")
@@ -58,4 +68,31 @@ func TestJavaStillMatchesFixtures(t *testing.T) {
 			t.Errorf("line %d: %s: Java says %q, the file %q", i+1, questions[i], answer, known[i])
 		}
 	}
+}
+
+// withUTF8Strings declares the values of a hexadecimal subject that Java prints as text to be UTF8Strings. Java 25 decodes each by its
+// type, whereas Java 17 and StreamBus read all as UTF-8.
+func withUTF8Strings(t *testing.T, subject string) string {
+	t.Helper()
+	type attributeSET []struct {
+		Type  asn1.ObjectIdentifier
+		Value asn1.RawValue
+	}
+	var sets []attributeSET
+	raw, err := hex.DecodeString(subject)
+	if err == nil {
+		_, err = asn1.Unmarshal(raw, &sets)
+	}
+	if err != nil {
+		t.Fatalf("subject %s: %v", subject, err)
+	}
+	named := []string{"CN", "C", "L", "ST", "STREET", "O", "OU", "DC", "UID"}
+	otherStrings := []byte{asn1.TagPrintableString, asn1.TagT61String, asn1.TagIA5String, asn1.TagGeneralString, asn1.TagBMPString}
+	for _, a := range slices.Concat(sets...) {
+		isNamed := slices.ContainsFunc(named, func(name string) bool { return attributeTypes[name] == a.Type.String() })
+		if tag := &a.Value.FullBytes[0]; isNamed && slices.Contains(otherStrings, *tag) {
+			*tag = asn1.TagUTF8String // FullBytes is a part of raw
+		}
+	}
+	return hex.EncodeToString(raw)
 }
