@@ -265,11 +265,18 @@ func TestBrokenBatches(t *testing.T) {
 // TestSlowReaderDoesNotBlockOthers serves other clients while one requests large responses and never reads them.
 func TestSlowReaderDoesNotBlockOthers(t *testing.T) {
 	parallel(t)
-	b := startBroker(t)
+	t.Run("sent from files", func(t *testing.T) { stallReaders(t, startBroker(t), randomBytes(500_000)) })
+	// Unpacked responses are in memory, up to their share of the budget.
+	t.Run("unpacked", func(t *testing.T) {
+		stallReaders(t, startBroker(t, "--set", fmt.Sprint("node.memory.bytes=", 1<<30)), make([]byte, 500_000))
+	})
+}
+
+func stallReaders(t *testing.T, b *broker, value []byte) {
 	createTopic(t, b, "witness", 1)
 	createTopic(t, b, "large", 1)
 	w := openWire(t, b.addr)
-	chunk := recordBatch(make([]byte, 500_000))
+	chunk := recordBatch(value)
 	for range 40 {
 		w.mustProduce(t, "large", 0, chunk)
 	}
