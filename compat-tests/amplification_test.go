@@ -23,9 +23,8 @@ import (
 
 const (
 	amplifiedBudget = 256 << 20
-	amplifiedCost   = amplifiedBudget/8 - 1<<20           // just below the limit for one request
-	amplifiedPeak   = amplifiedBudget + amplifiedBudget/8 // one oversized request is outside the budget
-	amplifiedName   = "amp"                               // a topic, a group and a transactional id
+	amplifiedCost   = amplifiedBudget/8 - 1<<20 // just below the limit for one request
+	amplifiedName   = "amp"                     // a topic, a group and a transactional id
 )
 
 // amplifiedAPIs lists every API, with the values that take its request past the handler's first checks. Before you add a row, check what
@@ -130,6 +129,15 @@ type amplifiedNode struct {
 	*broker
 	bystander *wire
 	topicID   [16]byte
+	mapped    int64 // the most bytes of the binary that have been resident
+}
+
+// peak returns the highest resident memory without the pages of the binary. Those are page cache, which the budget excludes, and the
+// kernel decides how many of them it maps.
+func (n *amplifiedNode) peak(t *testing.T) int64 {
+	total := memory(t, n.pid(), "VmHWM")
+	n.mapped = max(n.mapped, memory(t, n.pid(), "RssFile"))
+	return total - n.mapped
 }
 
 func startAmplifiedNode(t *testing.T) *amplifiedNode {
@@ -171,7 +179,7 @@ func (n *amplifiedNode) flood(t *testing.T, name string, req kmsg.Request, conne
 	if frame == nil {
 		t.Fatalf("%s cannot be encoded", name)
 	}
-	peakBefore, cpuBefore := memory(t, n.pid(), "VmHWM"), cpuTime(t, n.pid())
+	peakBefore, cpuBefore := n.peak(t), cpuTime(t, n.pid())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var failed atomic.Int32
@@ -191,8 +199,8 @@ func (n *amplifiedNode) flood(t *testing.T, name string, req kmsg.Request, conne
 		t.Fatalf("%s: the other client fetched nothing: %v", name, err)
 	}
 	wg.Wait()
-	if peak := memory(t, n.pid(), "VmHWM"); peak > max(peakBefore, amplifiedPeak) {
-		t.Errorf("%s: %d requests of %d bytes raised the peak RSS to %d MiB", name, connections, len(frame), peak>>20)
+	if peak := n.peak(t); peak > max(peakBefore, amplifiedBudget) {
+		t.Errorf("%s: %d requests of %d bytes raised the peak memory to %d MiB", name, connections, len(frame), peak>>20)
 	}
 	return cpuTime(t, n.pid()) - cpuBefore, int(failed.Load())
 }
@@ -236,7 +244,7 @@ func (n *amplifiedNode) checkField(t *testing.T, r inflatedRequest, cost int) {
 }
 
 func (n *amplifiedNode) finish(t *testing.T) {
-	t.Logf("peak RSS %d MiB, CPU %v", memory(t, n.pid(), "VmHWM")>>20, cpuTime(t, n.pid()))
+	t.Logf("peak memory %d MiB, CPU %v", n.peak(t)>>20, cpuTime(t, n.pid()))
 	if _, after, found := strings.Cut(n.logText(), "panic"); found {
 		t.Errorf("panic%.3000s", after)
 	}
