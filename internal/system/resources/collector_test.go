@@ -2,6 +2,7 @@ package resources
 
 import (
 	"context"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"testing"
@@ -53,6 +54,7 @@ func TestTheCollectorIsPacedOnlyUnderLoadAndWithoutGOGC(t *testing.T) {
 				for range 4096 {
 					garbage = make([]byte, 64<<10)
 				}
+				runtime.GC() // a collection during the loop counts as live whatever was allocated while it ran
 				time.Sleep(collectionInterval)
 				if got := percent(); got != underLoad {
 					t.Errorf("GOGC=%s: %d under load, want %d", setting, got, underLoad)
