@@ -224,7 +224,7 @@ func (s *sealer) run() {
 		sealFirst := afterJob && len(s.full) > 0 && s.failed == nil
 		if afterJob = len(s.jobs) > 0 && s.e.Failed() == nil && !sealFirst; afterJob {
 			job := s.jobs[0]
-			s.jobs = s.jobs[1:]
+			s.jobs = slices.Delete(s.jobs, 0, 1) // which clears the slot, or that would keep the caller's buffers alive
 			s.mu.Unlock()
 			job()
 			continue

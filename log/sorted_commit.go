@@ -85,6 +85,7 @@ func (s *sealer) commitPending() error {
 		if err := s.commit(f); err != nil {
 			return err
 		}
+		s.pending[0] = nil // its tasks may be large
 		s.pending = s.pending[1:]
 	}
 	s.hasPending.Store(false)
