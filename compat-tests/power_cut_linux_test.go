@@ -130,7 +130,7 @@ func (s *powerCutSite) runRound(round int) (lost []string) {
 
 	const recycled = "streambus_log_recycled_files_total"
 	before := metric(t, b, recycled)
-	for metric(t, b, recycled) == before {
+	for load.bytes == 0 || metric(t, b, recycled) == before { // a background job may recycle a file before the first write
 		if load.bytes > 100*powerCutFileBytes {
 			t.Fatal("no WAL file was recycled")
 		}
