@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"math"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/testing/badbatch"
@@ -15,7 +18,9 @@ import (
 func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	target, scanner := storeUnreadable(t, badbatch.Unreadable(5)["garbage"])
+	// kgo releases the batch and fetches it again until the client closes. At the delivery limit, the broker would archive it.
+	noLimit := kfake.BrokerConfigs(map[string]string{"group.share.delivery.count.limit": strconv.Itoa(math.MaxInt32)})
+	target, scanner := storeUnreadable(t, badbatch.Unreadable(5)["garbage"], noLimit)
 	earliest := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
@@ -27,7 +32,7 @@ func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	o.Topics = []string{"jobs"}
 	o.Template = `%s\n`
 	var out strings.Builder
-	for attempt := 0; attempt < 4 && out.Len() == 0; attempt++ { // kgo may report the error first, and then releases the good records
+	for out.Len() == 0 { // kgo may report the error first, and then releases the good records
 		if _, err := ConsumeShare(ctx, target, o, &out); err == nil || !strings.Contains(err.Error(), "gzip") {
 			t.Fatalf("the unreadable batch is reported as %v", err)
 		}

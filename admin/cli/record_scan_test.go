@@ -15,8 +15,8 @@ import (
 )
 
 // storeUnreadable returns a cluster and a scanner for it. The partition jobs:0 has a bad batch at offsets 3 to 5, between two good ones.
-func storeUnreadable(t *testing.T, bad []byte) (Target, *recordScanner) {
-	target := fake(t, kfake.SeedTopics(1, "jobs"))
+func storeUnreadable(t *testing.T, bad []byte, opts ...kfake.Opt) (Target, *recordScanner) {
+	target := fake(t, append(opts, kfake.SeedTopics(1, "jobs"))...)
 	client, err := target.connect(t.Context())
 	if err != nil {
 		t.Fatal(err)
