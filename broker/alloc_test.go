@@ -36,7 +36,7 @@ func TestRequestsAllocateNothingForARecord(t *testing.T) {
 		t.Skip("the checks of this build allocate")
 	}
 	measure := func(records int) (produce, fetch float64) {
-		b := startBroker(t, onDisk())
+		b := startBroker(t, onDisk(), withoutMaintenance())
 		b.createTopic("in", 1)
 		b.createTopic("out", 1)
 		c := b.dial()

@@ -13,7 +13,7 @@ func TestFetchPositionsAllocateNothing(t *testing.T) {
 	if invariants.Instrumented {
 		t.Skip("the checks of this build allocate")
 	}
-	b := startBroker(t, onDisk())
+	b := startBroker(t, onDisk(), withoutMaintenance())
 	b.createTopic("t", 1)
 	b.dial().mustProduce("t", 0, "first", "second")
 	c := b.dial()

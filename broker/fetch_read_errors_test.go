@@ -28,7 +28,7 @@ func TestTruncatedFileFailsOnlyItsPartitionOfAFetch(t *testing.T) {
 		"down-conversion": {3, 1 << 10, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startBroker(t, onDisk(), func(s *brokerSetup) { s.maintenance = time.Hour })
+			b := startBroker(t, onDisk(), withoutMaintenance())
 			b.createTopic("t", 2, fmt.Sprint("packing.enable=", name == "packed"))
 			cl := b.dial()
 			cl.mustProduce("t", 0, "intact")

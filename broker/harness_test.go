@@ -112,6 +112,10 @@ func (q laterQuorum) Submit(ctx context.Context, c controller.Command) (any, err
 // onDisk puts the log on a real disk, without injected faults.
 func onDisk() brokerOption { return func(s *brokerSetup) { s.onDisk = true } }
 
+// withoutMaintenance delays the engine's maintenance beyond the test. A fetch at the log's end then never verifies its batches, which
+// would otherwise begin after two intervals, and allocates.
+func withoutMaintenance() brokerOption { return func(s *brokerSetup) { s.maintenance = time.Hour } }
+
 // withOpenTransactions installs a fake coordinator that verifies every transaction as open.
 func withOpenTransactions() brokerOption {
 	return func(s *brokerSetup) { s.verifier = openTransactions{} }
