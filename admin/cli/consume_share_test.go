@@ -32,7 +32,7 @@ func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	o.Topics = []string{"jobs"}
 	o.Template = `%s\n`
 	var out strings.Builder
-	for out.Len() == 0 { // kgo may report the error first, and then releases the good records
+	for attempt := 0; attempt < 4 && out.Len() == 0; attempt++ { // kgo may report the error first, and then releases the good records
 		if _, err := ConsumeShare(ctx, target, o, &out); err == nil || !strings.Contains(err.Error(), "gzip") {
 			t.Fatalf("the unreadable batch is reported as %v", err)
 		}
