@@ -137,16 +137,16 @@ CONCURRENT = ./admin ./admin/api/... ./admin/internal/... ./admin/proxy ./admin/
   ./admin/schemas ./admin/telemetry/... ./admin/ui ./broker/... ./controller ./controller/quorum \
   ./coordinator ./coordinator/shares/persister ./coordinator/txns/markerchannel ./embedded/... \
   ./internal/concurrency/coalesce ./internal/disk/diskspace ./internal/system/env ./internal/system/resources ./internal/testing/testwait \
-  ./log/... ./migration/link/... ./node/... ./objstore ./objstore/backup ./objstore/diskless/... ./objstore/tier/remotelog $(CONCURRENT_ICEBERG) \
+  ./log/... ./migration/link/... ./node/... ./objstore ./backup ./objstore/diskless/... ./objstore/tier/remotelog $(CONCURRENT_ICEBERG) \
   ./partition ./partition/interbroker ./partition/internal/worker ./security/audit ./security/certs ./security/jwks ./security/kerberos ./security/nodes
 # Iceberg's encoders start no goroutines. The tests of whole clusters use them concurrently.
-CONCURRENT_ICEBERG = ./objstore/iceberg ./objstore/iceberg/internal/table/...
+CONCURRENT_ICEBERG = ./iceberg ./iceberg/internal/table/...
 
 # $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
 using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
 
 # `make test-slow` runs the short tests of these packages, and `make test` those of all others. They take long to compile or to run,
-SLOW = ./admin/internal/amplification ./cmd/streambus ./controller/quorum ./objstore/iceberg/... ./internal/disk/pebbledb ./migration/link ./log ./node \
+SLOW = ./admin/internal/amplification ./cmd/streambus ./controller/quorum ./iceberg/... ./internal/disk/pebbledb ./migration/link ./log ./node \
   ./node/internal/clustertest ./node/internal/ownership ./node/internal/replicacheck/compare ./node/internal/uptimetest ./test/sim/... ./migration/kafkaimport/disk ./objstore/tier/remotelog
 # or have wall-clock timeouts that a busy machine can exceed.
 SLOW += ./admin/internal/budget ./admin/bench ./test/bench/... ./admin/cli/...

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/system/monotime"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 // readBackupKey checks the properties that backups require, and returns the key of backup.key.file. It returns nil if backups are disabled

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/iceberg"
 )
 
 // CheckConfig returns the joined errors with which Start would reject the static configuration, or the secrets, certificates and keys that

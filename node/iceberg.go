@@ -6,10 +6,10 @@ import (
 
 	"github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/iceberg"
 	"github.com/streambus/streambus/security"
 )
 

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/migration/kafkaimport"
 	"github.com/streambus/streambus/migration/kafkaimport/disk"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 // openImport replaces the configured directories with those that `streambus import` has created from them, if there was

@@ -10,7 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/iceberg"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/system/env"
@@ -18,10 +20,8 @@ import (
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/node/internal/storehook"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/objstore/diskless/gc"
-	"github.com/streambus/streambus/objstore/iceberg"
 	"github.com/streambus/streambus/objstore/tier/remotelog"
 	"github.com/streambus/streambus/objstore/timeline"
 )

@@ -5,6 +5,6 @@
 // Every loop over objects or partitions uses transfers.go; gate.go and watchdog.go limit the number and the duration of requests.
 // The backends are s3.go, gcs.go, azure.go and dir.go; mem.go is an in-memory backend with fault injection for tests and the simulator.
 //
-// Its users are in the subfolders: tier (tiered storage), diskless, backup and iceberg. They share timeline, which separates the
-// histories of a cluster.
+// Its users are the subfolders tier (tiered storage) and diskless, and the top-level packages backup and iceberg. They share timeline,
+// which separates the histories of a cluster.
 package objstore

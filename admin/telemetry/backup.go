@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 type backupMetrics struct {

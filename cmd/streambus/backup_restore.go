@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/migration/kafkaimport/disk"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/timeline"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/timeline"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 func TestRestoreSeveralTopicsToOnePoint(t *testing.T) {

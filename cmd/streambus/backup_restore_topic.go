@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 // restoreTopics writes the records of each --topic into a new topic. The result is a list only if there are several. It comes with

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
-	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/objstore/timeline"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 const (

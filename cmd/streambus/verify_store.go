@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/objstore/tier/remotelog"
 	"github.com/streambus/streambus/objstore/timeline"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 func TestVerifyFailsOnEmptyStore(t *testing.T) {

@@ -192,7 +192,7 @@ var (
 	SchemaRegistry = &Service{Name: "schema registry", Late: "An append needs the log end offset and leader epoch that its sender has read."}
 	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.
 	AdminAPI = &Service{Name: "node", Late: fromClient}
-	// IcebergTasks carries one task or status request (objstore/iceberg/transport.go).
+	// IcebergTasks carries one task or status request (iceberg/transport.go).
 	IcebergTasks = &Service{Name: "iceberg", Late: "Writes files that become part of a table only through the response."}
 	// NodeKeys refreshes the node's signing keys, and responds with one keyrefresh.Node as JSON. It reads no request.
 	NodeKeys = &Service{Name: "refresh keys", Late: refreshesKeys}

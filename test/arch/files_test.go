@@ -34,7 +34,7 @@ var directFileAccess = map[string]string{
 	"objstore/dir_list.go":                "as objstore/dir.go",
 	"objstore/dir_nfs.go":                 "as objstore/dir.go",
 	"objstore/aws_shared_files.go":        "it only reads the host's credential files",
-	"objstore/backup/key.go":              "it only reads the key file, for the CLI too",
+	"backup/key.go":                       "it only reads the key file, for the CLI too",
 	"admin/telemetry/tracing/settings.go": "it only reads a certificate that an OTEL_ variable names",
 	"admin/telemetry/process.go":          "it only reads /proc",
 	"internal/system/resources/memory.go": "it only reads the cgroup's limits",

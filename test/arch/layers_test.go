@@ -19,7 +19,7 @@ var lines = map[string]int{
 	"migration/link":                 7,
 	"admin/bench":                    7,
 	"broker":                         6,
-	"objstore/backup":                6,
+	"backup":                         6,
 	"admin/cli":                      6,
 	"coordinator":                    5,
 	"coordinator/txns/markerchannel": 5,
@@ -28,7 +28,7 @@ var lines = map[string]int{
 	"coordinator/shares/leader":      5,
 	"coordinator/shares/deadletter":  5,
 	"controller/quorum":              5,
-	"objstore/backup/internal/gc":    4,
+	"backup/internal/gc":             4,
 	"partition":                      4,
 	"migration/kafkaimport":          4,
 	"partition/replication":          3,
@@ -73,8 +73,8 @@ var lines = map[string]int{
 	"objstore/diskless":    3,
 	"objstore/diskless/gc": 5,
 
-	"objstore/iceberg":          5,
-	"objstore/iceberg/internal": 3, // tables and file formats, which know neither partitions nor the controller
+	"iceberg":          5,
+	"iceberg/internal": 3, // tables and file formats, which know neither partitions nor the controller
 }
 
 // outside are the packages that no production code may import, with the reason.
@@ -199,7 +199,7 @@ node
 admin
 migration
 broker
-coordinator
+coordinator backup iceberg
 groups partition
 objstore
 controller log
@@ -208,7 +208,7 @@ kafkaproto
 internal`, "\n")
 
 // readersOfPartitions are the only packages that import upward. They write to the object store, but read partitions.
-var readersOfPartitions = []string{"objstore/backup", "objstore/iceberg", "objstore/diskless/gc"}
+var readersOfPartitions = []string{"objstore/diskless/gc"}
 
 func TestTopLevelFoldersImportDownward(t *testing.T) {
 	folder := func(pkg string) (name string, line int) {

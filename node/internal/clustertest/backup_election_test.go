@@ -10,12 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 // planPair plans the restore of the topic "pair" to the newest point.

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/timeline"
 	"github.com/streambus/streambus/partition"
 )

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/timeline"
 	"github.com/streambus/streambus/partition"
 )

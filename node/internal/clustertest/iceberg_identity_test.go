@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 func TestIcebergTableOutlivesItsTopic(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 var withRegistry = []string{"schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0"}

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 // roundClock makes the backup writer's next round have a given time.

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
@@ -30,7 +31,6 @@ import (
 	"github.com/streambus/streambus/node"
 	"github.com/streambus/streambus/node/internal/storehook"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 var restoreSeed = flag.Uint64("restore-seed", 1, "first seed of the tests that compare restore points with a model")

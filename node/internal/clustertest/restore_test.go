@@ -20,11 +20,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/tier/remotelog"
 	"github.com/streambus/streambus/objstore/timeline"
 )

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/diskless"
 	"github.com/streambus/streambus/objstore/tier"
 	"github.com/streambus/streambus/objstore/tier/remotelog"

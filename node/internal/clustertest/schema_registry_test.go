@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 func TestSchemaIDsSurviveRestore(t *testing.T) {

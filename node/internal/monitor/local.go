@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/admin/telemetry"
 	"github.com/streambus/streambus/admin/telemetry/lag"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/internal/concurrency/coalesce"
@@ -22,7 +23,6 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/node/internal/replicacheck"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/partition"
 )
 

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 func TestBackupStaysLateUntilARoundIsOnTime(t *testing.T) {

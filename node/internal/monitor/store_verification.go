@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 const (

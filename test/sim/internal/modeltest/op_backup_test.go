@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
-	"github.com/streambus/streambus/objstore/backup"
 	"github.com/streambus/streambus/objstore/tier/remotelog"
 )
 

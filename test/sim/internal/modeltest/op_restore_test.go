@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/objstore/backup"
+	"github.com/streambus/streambus/backup"
 )
 
 // restoreNode replaces a node's disks with a restore while the others run. The node must not start. It stays down, with empty disks.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
-	"github.com/streambus/streambus/objstore/backup"
 )
 
 var (
