@@ -121,6 +121,12 @@ func (v Validator) Validate(r AppendRequest) ([]byte, error) {
 	return data, err
 }
 
+// UploadsBatches reports whether this node has a replica of the partition that treats its topic as diskless.
+func (m *Manager) UploadsBatches(id kafkaproto.TopicPartition) bool {
+	p, err := m.Partition(id)
+	return err == nil && p.Diskless()
+}
+
 // writePollInterval is how often OldestUploadEpoch checks whether earlier appends have been written.
 const writePollInterval = 5 * time.Millisecond
 
@@ -154,7 +160,7 @@ func (m *Manager) OldestUploadEpoch(ctx context.Context, id kafkaproto.TopicPart
 }
 
 // AuditedLogs returns the logs that the node leads and that may have references, for diskless.Service.Audit.
-func AuditedLogs(m *Manager) (logs []diskless.AuditedLog) {
+func (m *Manager) AuditedLogs() (logs []diskless.AuditedLog) {
 	for _, p := range m.Partitions() {
 		if _, err := p.Epoch(); err == nil && p.HasReferences() {
 			logs = append(logs, diskless.AuditedLog{Log: p.log(), Search: &p.references})

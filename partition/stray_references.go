@@ -105,12 +105,6 @@ func (t *topicSettings) acceptsReferences() bool { return t.diskless || t.diskle
 
 func (t *topicSettings) strayReferences() bool { return t.log.References && !t.acceptsReferences() }
 
-// StrayLog is a log with stray references.
-type StrayLog struct {
-	ID     kafkaproto.TopicPartition
-	Oldest uint32 // upload epoch
-}
-
 // straySearch is a log of a listed topic. replica is nil unless it is served.
 type straySearch struct {
 	log     *log.Log
@@ -120,7 +114,7 @@ type straySearch struct {
 
 // FindStrayReferences searches all logs on the node's disks that may have references, except the replicas that an image knows as such.
 // Topics without any become ordinary. If ctx ends, the next call continues the search.
-func FindStrayReferences(ctx context.Context, m *Manager, image *controller.Image) (strays []StrayLog, err error) {
+func (m *Manager) FindStrayReferences(ctx context.Context, image *controller.Image) (strays []diskless.StrayLog, err error) {
 	searches, ordinary, err := m.referencing.plan(m, image)
 	if err != nil {
 		return nil, err
@@ -133,7 +127,7 @@ func FindStrayReferences(ctx context.Context, m *Manager, image *controller.Imag
 		}
 		found := oldest != math.MaxUint32
 		if found {
-			strays = append(strays, StrayLog{id, oldest})
+			strays = append(strays, diskless.StrayLog{ID: id, Oldest: oldest})
 			delete(ordinary, id.Topic)
 		}
 		if s.replica != nil {

@@ -99,3 +99,9 @@ func (s *ReferenceSearch) Oldest(ctx context.Context, l *log.Log, end kafkaproto
 	}
 	return found.oldest, nil
 }
+
+// StrayLog is a log that has references although the metadata does not say so.
+type StrayLog struct {
+	ID     kafkaproto.TopicPartition
+	Oldest uint32 // upload epoch
+}

@@ -71,7 +71,7 @@ var lines = map[string]int{
 	"security/mskiam":         1,
 
 	"objstore/diskless":    3,
-	"objstore/diskless/gc": 5,
+	"objstore/diskless/gc": 4,
 
 	"iceberg":          5,
 	"iceberg/internal": 3, // tables and file formats, which know neither partitions nor the controller
@@ -207,9 +207,6 @@ security
 kafkaproto
 internal`, "\n")
 
-// readersOfPartitions are the only packages that import upward. They write to the object store, but read partitions.
-var readersOfPartitions = []string{"objstore/diskless/gc"}
-
 func TestTopLevelFoldersImportDownward(t *testing.T) {
 	folder := func(pkg string) (name string, line int) {
 		name, _, _ = strings.Cut(pkg, "/")
@@ -223,8 +220,7 @@ func TestTopLevelFoldersImportDownward(t *testing.T) {
 		for _, im := range s.imports() {
 			pkg, ours := strings.CutPrefix(im, module+"/")
 			to, toLine := folder(pkg)
-			exempt := s.test || (to == "partition" && slices.Contains(readersOfPartitions, s.pkg))
-			if ours && !exempt && to != from && toLine <= fromLine {
+			if ours && !s.test && to != from && toLine <= fromLine {
 				t.Errorf("%s imports %s, but %s/ is not below %s/", s.path, pkg, to, from)
 			}
 		}

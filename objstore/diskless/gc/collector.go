@@ -36,7 +36,7 @@ import (
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/objstore/diskless"
 )
 
 const (
@@ -48,13 +48,28 @@ const (
 	maxReferenceAge = 3 * time.Hour
 )
 
+// Partitions gives the collector the logs of its broker. partition.Manager implements it.
+type Partitions interface {
+	// Diskless returns nil on a broker without an object store.
+	Diskless() *diskless.Service
+	// UploadsBatches reports whether a local replica treats its topic as diskless.
+	UploadsBatches(kafkaproto.TopicPartition) bool
+	// OldestUploadEpoch returns the oldest upload epoch that a local replica references, or math.MaxUint32. It fails unless the
+	// replica is in the leader epoch throughout.
+	OldestUploadEpoch(context.Context, kafkaproto.TopicPartition, kafkaproto.LeaderEpoch) (uint32, error)
+	// FindStrayReferences searches the logs that the image does not know as replicas with references.
+	FindStrayReferences(context.Context, *controller.Image) ([]diskless.StrayLog, error)
+	// AuditedLogs returns the logs that the broker leads and that may have references.
+	AuditedLogs() []diskless.AuditedLog
+}
+
 // Options configure a Collector. All are required, but Store is nil on a broker without an object store.
 type Options struct {
 	Clock      env.Clock
 	NodeID     int32
 	Image      func() *controller.Image // the same source as that of diskless.Options.Epoch
 	Submit     func(context.Context, controller.Command) (any, error)
-	Partitions *partition.Manager
+	Partitions Partitions
 	// Dial connects to Collector.ServeReport on another broker.
 	Dial func(node int32, timeout time.Duration) (net.Conn, error)
 	// Store must reject deletions unless the cluster owns the timeline with the prefix Root.
@@ -128,9 +143,9 @@ func (c *Collector) audit(ctx context.Context) {
 	task := jobs.NewTask(advance)
 	for pause := min(c.o.Interval, firstAuditDelay); env.Sleep(ctx, c.o.Clock, pause); pause = c.o.Interval {
 		image, attempt := c.o.Image(), task.Attempt(ctx)
-		_, err := partition.FindStrayReferences(attempt, c.o.Partitions, image)
+		_, err := c.o.Partitions.FindStrayReferences(attempt, image)
 		if service := c.o.Partitions.Diskless(); service != nil {
-			err = errors.Join(err, service.Audit(attempt, image.Diskless().Unreferenced, partition.AuditedLogs(c.o.Partitions)))
+			err = errors.Join(err, service.Audit(attempt, image.Diskless().Unreferenced, c.o.Partitions.AuditedLogs()))
 		}
 		if err == nil {
 			advance()

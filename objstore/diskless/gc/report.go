@@ -19,7 +19,6 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore/diskless"
-	"github.com/streambus/streambus/partition"
 )
 
 const (
@@ -99,8 +98,7 @@ func (c *Collector) localReport(ctx context.Context) report {
 		if !slices.Contains(p.Replicas, c.o.NodeID) {
 			return nil
 		}
-		replica, err := c.o.Partitions.Partition(id)
-		uploads := err == nil && replica.Diskless() // before the log is read; the replica may not have applied the image yet
+		uploads := c.o.Partitions.UploadsBatches(id) // before the log is read; the replica may not have applied the image yet
 		oldest, err := c.o.Partitions.OldestUploadEpoch(ctx, id, p.LeaderEpoch)
 		if disabledIn := image.DisklessDisabledIn(t.ID); disabledIn > 0 && (uploads || oldest != math.MaxUint32) {
 			oldest = min(oldest, disabledIn) // so that the topic stays as it is, even if the reference is from a later epoch
@@ -125,7 +123,7 @@ func (c *Collector) localReport(ctx context.Context) report {
 }
 
 func (c *Collector) addStrays(ctx context.Context, image *controller.Image, r *report) error {
-	strays, err := partition.FindStrayReferences(ctx, c.o.Partitions, image)
+	strays, err := c.o.Partitions.FindStrayReferences(ctx, image)
 	if err != nil {
 		r.Holder = Replica{}
 	}
