@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -75,8 +76,8 @@ func TestPauseDoesNotCountTowardsTransactionTimeout(t *testing.T) {
 	})
 }
 
-// The resumed broker sees a step of its wall clock, after which no peer responds. Without fast fencing, the broken connections alone
-// do not affect its lease.
+// The resumed broker sees a step of its wall clock, after which no peer responds. Without fast fencing on the controller, the broken
+// connections alone do not affect its lease.
 func TestSuspendEndsTheLease(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -84,6 +85,7 @@ func TestSuspendEndsTheLease(t *testing.T) {
 		nodes, lan := startWithDedicatedControllerOn(t, clock, "broker.fast.fencing.enable=false")
 		produce(t, client(t, nodes[1]), "orders", "one")
 		lan.Isolate(1)
+		synctest.Wait() // until the broker has seen its connections break
 		if !nodes[1].Quorum().Lease().After(clock.Now()) {
 			t.Fatal("the lease has ended before the suspend")
 		}

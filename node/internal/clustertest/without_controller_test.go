@@ -24,10 +24,15 @@ const dedicatedController = 4
 // startWithDedicatedController starts brokers 1 to 3 and a controller. Broker 1 leads the 8 partitions of "orders", which are enough for
 // its followers' fetch sessions to park the idle ones.
 func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes [5]*Node, lan *faultynet.Network) {
-	return startWithDedicatedControllerOn(t, env.System().Clock, brokerSettings...)
+	return startControllerAndBrokers(t, env.System().Clock, nil, brokerSettings)
 }
 
-func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, brokerSettings ...string) (nodes [5]*Node, lan *faultynet.Network) {
+// startWithDedicatedControllerOn applies the settings to all nodes.
+func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, settings ...string) (nodes [5]*Node, lan *faultynet.Network) {
+	return startControllerAndBrokers(t, clock, settings, settings)
+}
+
+func startControllerAndBrokers(t *testing.T, clock env.Clock, controllerSettings, brokerSettings []string) (nodes [5]*Node, lan *faultynet.Network) {
 	lan = faultynet.New(t, bubble.Net(t))
 	start := func(id int, settings ...string) {
 		e := bubble.Env(t)
@@ -41,7 +46,7 @@ func startWithDedicatedControllerOn(t *testing.T, clock env.Clock, brokerSetting
 		t.Cleanup(func() { stopNode(t, n) })
 		nodes[id] = n
 	}
-	start(dedicatedController, "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+	start(dedicatedController, slices.Concat(controllerSettings, []string{"process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0"})...)
 	for id := 1; id <= 3; id++ {
 		start(id, slices.Concat(brokerSettings, []string{"process.roles=broker", "controller.quorum.bootstrap.servers=" + clusterAddr(t, nodes[dedicatedController])})...)
 	}
