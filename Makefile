@@ -71,7 +71,7 @@ vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vul
 	$(GOVULNCHECK) ./...
 	$(GOVULNCHECK) -C deploy/operator ./...
 
-API_RELEASE := 113e97db
+API_RELEASE := 781f5e0e
 
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
@@ -142,6 +142,12 @@ CONCURRENT = ./admin ./admin/api/... ./admin/internal/... ./admin/proxy ./admin/
 # Iceberg's encoders start no goroutines. The tests of whole clusters use them concurrently.
 CONCURRENT_ICEBERG = ./iceberg ./iceberg/internal/table/...
 
+# These start whole clusters, which is slow under the race detector. So `make race` runs only the tests in RACE_SCENARIOS, and
+# `make test-slow` runs all of them with the invariants on.
+CLUSTERS       = ./node/internal/clustertest ./node/internal/uptimetest ./migration/link
+RACE_SCENARIOS = test/race_scenarios.txt
+RACED          = $(filter-out $(call golist,$(CLUSTERS)),$(call golist,$(CONCURRENT)))
+
 # $(call using,NAME,PACKAGES) prints the arguments of `go test` that select the tests which use NAME.
 using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "s|^$$(go list -m)|.|")
 
@@ -153,7 +159,7 @@ SLOW += ./admin/internal/budget ./admin/bench ./test/bench/... ./admin/cli/...
 
 # $(call packages,PATTERNS,EXCEPT) lists the packages that match PATTERNS but not EXCEPT. WITH_RACE=1 also leaves the concurrent packages
 # to `make race`, so that continuous integration runs each test once.
-packages = $(filter-out $(call golist,$(2) $(if $(WITH_RACE),$(CONCURRENT))),$(call golist,$(1)))
+packages = $(filter-out $(call golist,$(2)) $(if $(WITH_RACE),$(RACED)),$(call golist,$(1)))
 golist = $(if $(strip $(1)),$(shell go list -e $(1)))
 
 # A package's short tests take a few minutes at most. After this timeout, a hung one ends with the stacks of its goroutines.
@@ -174,22 +180,24 @@ test: build bin/gotestsum ## Run the fast Go tests, and smoke tests of the binar
 test-slow: bin/gotestsum ## Run the short tests of the packages that test leaves out, such as log, node and sim (needs only Go)
 	@$(call gotest_cached,slow) -p=4 $(SHORT) $(call packages,$(SLOW))
 ifdef WITH_RACE
-	@tests="$$($(call using,invariants.Instrumented,$(CONCURRENT)))" && $(call gotest_cached,costs) $(SHORT) $$tests
+	@tests="$$($(call using,invariants.Instrumented,$(RACED)))" && $(call gotest_cached,costs) $(SHORT) $$tests
 endif
 
-RACE      ?= $(CONCURRENT)
 RACEFLAGS ?= -short
 
 .PHONY: race
 race: export CGO_ENABLED = 1
-race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector, with invariants on (RACE=packages)
-	@$(call gotest,race) -p=3 -race $(RACEFLAGS) $(RACE)
+race: bin/gotestsum ## Run the concurrent packages' short tests and the listed cluster scenarios under the race detector (or RACE=packages)
+	@$(call gotest,race) -p=3 -race $(RACEFLAGS) $(or $(RACE),$(RACED))
+ifndef RACE
+	@tests="$$(CGO_ENABLED=0 go run ./internal/testing/selecttests listed $(RACE_SCENARIOS))" && $(call gotest,race-scenarios) -race $(RACEFLAGS) $$tests
+endif
 	@cd compat-tests/embedding && $(call gotest,race-embedding) -race .
 
 # Fills the build cache for `make race`. .ci/run does that while other tests wait.
 .PHONY: race-compile
 race-compile:
-	CGO_ENABLED=1 GOGC=$(TOOL_GOGC) go list -race -test -export $(RACE) >/dev/null
+	CGO_ENABLED=1 GOGC=$(TOOL_GOGC) go list -race -test -export $(CONCURRENT) >/dev/null
 
 .PHONY: setup-gate
 setup-gate:
@@ -243,7 +251,7 @@ ci: ## Run what continuous integration runs: check, test, test-slow, test-gate a
 
 .PHONY: nightly
 nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, all client matrices, full sizes, chaos and soak
-	$(MAKE) -k check-slow fuzz sim sim-quorum sim-bugs io-errors tool-diff race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
+	$(MAKE) -k check-slow fuzz restore-model sim sim-quorum sim-bugs io-errors tool-diff race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
 	$(MAKE) -k model chaos soak uptime DURATION=30m EPISODES=200
 
 .PHONY: slowest
@@ -303,6 +311,11 @@ sim-quorum: ## Run N seeds of the real metadata quorum under message and disk fa
 model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see test/sim/README.md
 	go test ./test/sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
 	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
+
+.PHONY: restore-model
+restore-model: ## Compare every restore point of 42 seeds with a model, in two tests (about 80 CPU minutes; SEED=n for the first seed)
+	go test ./node/internal/clustertest -count=1 -timeout=0 -run='^Test(EveryRestorePointMatchesTheModel|RestorePointWithoutHoldsIsExactOrRejected)$$' \
+	  -args -restore-seed=$(or $(filter-out 0,$(SEED)),1) -restore-seeds=42
 
 .PHONY: uptime
 uptime: ## Age three nodes in virtual time, with churn and EPISODES=12 wrong clocks (SEED=n; default: random)

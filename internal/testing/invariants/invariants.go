@@ -1,5 +1,5 @@
 // Package invariants holds costly assertions. They are on under the race detector, with the build tag "invariants", and in the
-// simulator and the model test. A failed assertion is a bug, never bad input, so it panics. Every package may use it.
+// simulator and the tests of whole clusters. A failed assertion is a bug, never bad input, so it panics. Every package may use it.
 package invariants
 
 import "fmt"

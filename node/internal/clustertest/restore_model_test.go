@@ -33,7 +33,10 @@ import (
 	"github.com/streambus/streambus/objstore"
 )
 
-var restoreSeed = flag.Uint64("restore-seed", 1, "first seed of the tests that compare restore points with a model")
+var (
+	restoreSeed  = flag.Uint64("restore-seed", 1, "first seed of the tests that compare restore points with a model")
+	restoreSeeds = flag.Uint64("restore-seeds", 3, "number of seeds of each such test, which take a CPU minute each; -short runs one")
+)
 
 const (
 	modelInterval  = 5 * time.Second
@@ -50,11 +53,7 @@ var (
 // and short intervals make compaction, retention and pruning as frequent as on a very busy node. The store is slow, so they also run
 // between the time of a round and its reads.
 func TestEveryRestorePointMatchesTheModel(t *testing.T) {
-	seeds := uint64(42)
-	if testing.Short() {
-		seeds = 2
-	}
-	forEachRestoreSeed(t, seeds, func(t *testing.T, seed uint64) {
+	forEachRestoreSeed(t, func(t *testing.T, seed uint64) {
 		m := runRestoreModel(t, seed, true)
 		for _, p := range m.points {
 			m.must(p, m.checkTopics(p))
@@ -69,11 +68,7 @@ func TestEveryRestorePointMatchesTheModel(t *testing.T) {
 
 // Without backup.enable, nothing waits for the writers that the test runs. They then write what release 0.8.0 did.
 func TestRestorePointWithoutHoldsIsExactOrRejected(t *testing.T) {
-	seeds := uint64(8)
-	if testing.Short() {
-		seeds = 1
-	}
-	forEachRestoreSeed(t, seeds, func(t *testing.T, seed uint64) {
+	forEachRestoreSeed(t, func(t *testing.T, seed uint64) {
 		m := runRestoreModel(t, seed, false)
 		problems := m.verify()
 		rejected := 0
@@ -103,14 +98,21 @@ func TestRestorePointWithoutHoldsIsExactOrRejected(t *testing.T) {
 	})
 }
 
-func forEachRestoreSeed(t *testing.T, seeds uint64, run func(*testing.T, uint64)) {
+func forEachRestoreSeed(t *testing.T, run func(*testing.T, uint64)) {
 	if invariants.Instrumented {
 		t.Skip("takes minutes under the race detector: runs without it")
 	}
 	t.Parallel()
+	seeds := *restoreSeeds
+	if testing.Short() {
+		seeds = 1
+	}
 	for i := range seeds {
 		seed := *restoreSeed + i
-		bubble.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) { run(t, seed) })
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			bubble.Test(t, func(t *testing.T) { run(t, seed) })
+		})
 	}
 }
 
