@@ -91,15 +91,15 @@ type ACLList []ACL
 
 var aclColumns = []string{"RESOURCE", "NAME", "PATTERN", "PRINCIPAL", "PERMISSION", "OPERATION", "HOST"}
 
-func (a ACL) cells() []any {
+func aclCells(a ACL) []any {
 	return []any{a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Permission, a.Operation, a.Host}
 }
 
-// WriteTable prints one line for each ACL.
-func (l ACLList) WriteTable(w io.Writer) error {
+// WriteACLList prints one line for each ACL.
+func WriteACLList(w io.Writer, l ACLList) error {
 	t := NewTableWriter(w, aclColumns...)
 	for _, a := range l {
-		t.Row(a.cells()...)
+		t.Row(aclCells(a)...)
 	}
 	return t.Flush()
 }
@@ -113,11 +113,11 @@ type ACLChange struct {
 // ACLChanges are in the order of ACLList.
 type ACLChanges []ACLChange
 
-// WriteTable prints one line for each ACL.
-func (l ACLChanges) WriteTable(w io.Writer) error {
+// WriteACLChanges prints one line for each ACL.
+func WriteACLChanges(w io.Writer, l ACLChanges) error {
 	t := NewTableWriter(w, append([]string{"CHANGE"}, aclColumns...)...)
 	for _, c := range l {
-		t.Row(append([]any{c.Change}, c.cells()...)...)
+		t.Row(append([]any{c.Change}, aclCells(c.ACL)...)...)
 	}
 	return t.Flush()
 }

@@ -86,8 +86,8 @@ func (e *ACLExplanation) decision() string {
 	return "DENY"
 }
 
-// WriteTable prints the decision, and then the deciding ACL.
-func (e *ACLExplanation) WriteTable(w io.Writer) error {
+// WriteACLExplanation prints the decision, and then the deciding ACL.
+func WriteACLExplanation(w io.Writer, e *ACLExplanation) error {
 	t := NewTableWriter(w)
 	t.Row("decision", e.decision())
 	t.Row("reason", e.Reason)
@@ -100,5 +100,5 @@ func (e *ACLExplanation) WriteTable(w io.Writer) error {
 	if _, err := fmt.Fprintln(w); err != nil {
 		return err
 	}
-	return ACLList{*e.ACL}.WriteTable(w)
+	return WriteACLList(w, ACLList{*e.ACL})
 }

@@ -24,7 +24,7 @@ func TestACLsAreAddedListedAndRemoved(t *testing.T) {
 	target := fake(t)
 	read := ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{"alice", "User:bob"}, Operations: []string{"read", "DescribeConfigs"}}
 	added := mustAddACLs(t, target, read)
-	golden(t, table(t, added), `
+	golden(t, table(t, WithTable(added, WriteACLChanges)), `
 	CHANGE  RESOURCE  NAME    PATTERN  PRINCIPAL   PERMISSION  OPERATION         HOST
 	added   TOPIC     orders  LITERAL  User:alice  ALLOW       DESCRIBE_CONFIGS  *
 	added   TOPIC     orders  LITERAL  User:alice  ALLOW       READ              *
@@ -41,7 +41,7 @@ func TestACLsAreAddedListedAndRemoved(t *testing.T) {
 		0: {DenyPrincipals: []string{"alice"}},
 	} {
 		if list, err := ListACLs(t.Context(), target, s); err != nil || len(list) != want {
-			t.Errorf("%+v: %d, %v\n%s", s, len(list), err, table(t, list))
+			t.Errorf("%+v: %d, %v\n%s", s, len(list), err, table(t, WithTable(list, WriteACLList)))
 		}
 	}
 

@@ -164,7 +164,7 @@ func (t Target) Addresses() ([]string, error) {
 // SharedOptions returns the options that Target.Client needs besides its connection settings. That client serves many concurrent requests.
 func SharedOptions(timeout time.Duration) []kgo.Opt {
 	// The default producer options cannot fail. Topics are auto-created only for producers, not whenever a request names them.
-	producing, _ := producerOptions(NewProduceOptions(""))
+	producing, _ := producerOptions(NewSendOptions(""))
 	return append(producing,
 		kgo.ProducerLinger(0), kgo.MaxBufferedBytes(sharedBuffer),
 		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout),

@@ -26,20 +26,10 @@ type ListClientsOptions struct {
 	Limit       int     // return only the first clients; 0: all
 }
 
-// ListClients returns the clients of all brokers. If the list is incomplete, other than by Limit, it also returns an error that joins the
-// reasons. Apache Kafka does not support it.
-func ListClients(ctx context.Context, t Target, o ListClientsOptions) (Printable, error) {
-	list, err := listClients(ctx, t, o)
-	if list == nil {
-		return nil, err
-	}
-	return list, err
-}
-
-// DescribeClients is ListClients for one client id, with a table that has all details. It returns an error if no client matches.
-func DescribeClients(ctx context.Context, t Target, id string, o ListClientsOptions) (Printable, error) {
+// DescribeClients is ListClients for one client id. It returns an error if no client matches.
+func DescribeClients(ctx context.Context, t Target, id string, o ListClientsOptions) (*ClientList, error) {
 	o.ID = &id
-	list, err := listClients(ctx, t, o)
+	list, err := ListClients(ctx, t, o)
 	switch {
 	case list == nil:
 		return nil, err
@@ -48,10 +38,11 @@ func DescribeClients(ctx context.Context, t Target, id string, o ListClientsOpti
 	case len(list.Clients) == 0:
 		return nil, errors.Join(err, fmt.Errorf("no matching client with the id %.255q has been seen in the last %.0f minutes", id, clientlist.Retention.Minutes()))
 	}
-	return (*clientDetails)(list), err
+	return list, err
 }
 
-type clientList struct {
+// ClientList is the result of ListClients and DescribeClients.
+type ClientList struct {
 	Clients       []clientlist.Client `json:"clients"`
 	Truncated     bool                `json:"truncated"`
 	OnlyPrincipal string              `json:"onlyPrincipal"` // see clientlist.Response
@@ -59,7 +50,9 @@ type clientList struct {
 	byHost, byPrincipal bool
 }
 
-func listClients(ctx context.Context, t Target, o ListClientsOptions) (*clientList, error) {
+// ListClients returns the clients of all brokers. If the list is incomplete, other than by Limit, it also returns an error that joins the
+// reasons. Apache Kafka does not support it.
+func ListClients(ctx context.Context, t Target, o ListClientsOptions) (*ClientList, error) {
 	req := clientlist.Request{ID: o.ID, Topic: o.Topic, Host: o.Host, Principal: o.Principal, ByHost: o.ByHost, ByPrincipal: o.ByPrincipal, Order: o.Order, Limit: o.Limit}
 	if err := req.Normalize(); err != nil {
 		return nil, &UsageError{err}
@@ -89,7 +82,7 @@ func listClients(ctx context.Context, t Target, o ListClientsOptions) (*clientLi
 	if resp.Truncated && len(resp.Clients) != o.Limit {
 		errs = append(errs, fmt.Errorf("the list is truncated after %d clients: filter it, or add up the clients by host or principal", len(resp.Clients)))
 	}
-	list := &clientList{Clients: resp.Clients, Truncated: resp.Truncated, OnlyPrincipal: resp.OnlyPrincipal, byHost: o.ByHost, byPrincipal: o.ByPrincipal}
+	list := &ClientList{Clients: resp.Clients, Truncated: resp.Truncated, OnlyPrincipal: resp.OnlyPrincipal, byHost: o.ByHost, byPrincipal: o.ByPrincipal}
 	return list, errors.Join(errs...)
 }
 

@@ -14,9 +14,9 @@ import (
 // maxTopicsInCell limits the topics that a row of the list names for each direction.
 const maxTopicsInCell = 2
 
-// WriteTable prints a line for each client, and then one for each of their errors.
-func (l *clientList) WriteTable(w io.Writer) error {
-	names := l.nameColumns()
+// WriteClientList prints a line for each client, and then one for each of their errors.
+func WriteClientList(w io.Writer, l *ClientList) error {
+	names := clientNameColumns(l)
 	isSum := l.byHost || l.byPrincipal
 	who := names
 	if !isSum {
@@ -26,7 +26,7 @@ func (l *clientList) WriteTable(w io.Writer) error {
 	hasErrors := false
 	for i := range l.Clients {
 		c := &l.Clients[i]
-		cells := l.nameCells(c)
+		cells := clientNameCells(l, c)
 		if !isSum {
 			cells = append(cells, orDash(strings.Join(c.Software, ", ")))
 		}
@@ -50,13 +50,13 @@ func (l *clientList) WriteTable(w io.Writer) error {
 	t = NewTableWriter(w, append(names, clientErrorColumns...)...)
 	for i := range l.Clients {
 		for _, e := range l.Clients[i].Errors {
-			t.Row(append(l.nameCells(&l.Clients[i]), clientErrorCells(e)...)...)
+			t.Row(append(clientNameCells(l, &l.Clients[i]), clientErrorCells(e)...)...)
 		}
 	}
 	return t.Flush()
 }
 
-func (l *clientList) nameColumns() []string {
+func clientNameColumns(l *ClientList) []string {
 	switch {
 	case l.byHost:
 		return []string{"HOST"}
@@ -66,7 +66,7 @@ func (l *clientList) nameColumns() []string {
 	return []string{"CLIENT", "HOST", "PRINCIPAL"}
 }
 
-func (l *clientList) nameCells(c *clientlist.Client) []any {
+func clientNameCells(l *ClientList, c *clientlist.Client) []any {
 	switch {
 	case l.byHost:
 		return []any{c.Host}
@@ -117,15 +117,12 @@ func topicsCell(topics []clientlist.Topic, truncated bool) string {
 	return orDash(strings.Join(names, ","))
 }
 
-// clientDetails is a clientList that is printed in full.
-type clientDetails clientList
-
-// WriteTable prints a section for each client.
-func (d *clientDetails) WriteTable(w io.Writer) error {
+// WriteClientDetails prints a section for each client.
+func WriteClientDetails(w io.Writer, d *ClientList) error {
 	return writeTables(w, d.Clients, writeClient)
 }
 
-func writeClient(c *clientlist.Client, w io.Writer) error {
+func writeClient(w io.Writer, c *clientlist.Client) error {
 	t := NewTableWriter(w)
 	t.Row("Client:", clientlist.Label(c.ID, c.OtherIDs))
 	t.Row("Host:", c.Host)
@@ -162,5 +159,5 @@ func writeClient(c *clientlist.Client, w io.Writer) error {
 		}
 		tables = append(tables, t)
 	}
-	return writeTables(w, tables, func(t **TableWriter, _ io.Writer) error { return (*t).Flush() })
+	return writeTables(w, tables, func(_ io.Writer, t **TableWriter) error { return (*t).Flush() })
 }

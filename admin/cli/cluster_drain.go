@@ -37,10 +37,10 @@ type Drained struct {
 	Leads      []string `json:"leads"` // partitions that it still leads, because no other broker can
 }
 
-// WriteTable prints the moves and a sentence.
-func (d *Drained) WriteTable(w io.Writer) error {
+// WriteDrained prints the moves and a sentence.
+func WriteDrained(w io.Writer, d *Drained) error {
 	if len(d.Moves) > 0 {
-		if err := d.Moves.WriteTable(w); err != nil {
+		if err := WriteMoveList(w, d.Moves); err != nil {
 			return err
 		}
 	}
@@ -361,8 +361,8 @@ type Undrained struct {
 	Node int32 `json:"node"`
 }
 
-// WriteTable prints a sentence.
-func (u *Undrained) WriteTable(w io.Writer) error {
+// WriteUndrained prints a sentence.
+func WriteUndrained(w io.Writer, u *Undrained) error {
 	_, err := fmt.Fprintf(w, "node %d can host and lead partitions again. To rebalance existing partitions, run: streambus cluster balance\n", u.Node)
 	return err
 }

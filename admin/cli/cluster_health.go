@@ -132,8 +132,8 @@ func requestHealthFrom(ctx context.Context, t Target, req health.Request, result
 	return extension.Health.Do(ctx, client.SeedBrokers()[0], req, result)
 }
 
-// WriteTable prints the status, the findings, the nodes and the results of the verifiers.
-func (r *HealthReport) WriteTable(w io.Writer) error {
+// WriteHealthReport prints the status, the findings, the nodes and the results of the verifiers.
+func WriteHealthReport(w io.Writer, r *HealthReport) error {
 	fmt.Fprintf(w, "cluster %s: %s\n", EscapeControl(r.ClusterID), EscapeControl(r.Status))
 	writeFindings(w, r.Findings)
 	fmt.Fprintln(w)
@@ -170,8 +170,8 @@ func writeVerifications(w io.Writer, list []health.Verification) error {
 	return t.Flush()
 }
 
-// WriteTable prints the verdict and the findings.
-func (r *RestartCheck) WriteTable(w io.Writer) error {
+// WriteRestartCheck prints the verdict and the findings.
+func WriteRestartCheck(w io.Writer, r *RestartCheck) error {
 	not := map[bool]string{false: "not "}
 	_, err := fmt.Fprintf(w, "node %d: %scaught up, %ssafe to stop\n", r.Node, not[r.CaughtUp], not[r.SafeToStop])
 	writeFindings(w, r.Findings)

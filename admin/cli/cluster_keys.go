@@ -13,7 +13,7 @@ import (
 )
 
 // RefreshKeys makes every node fetch the signing keys of its token issuers. Unless all have succeeded, it returns an error with the result.
-func RefreshKeys(ctx context.Context, t Target) (Printable, error) {
+func RefreshKeys(ctx context.Context, t Target) (*RefreshedKeys, error) {
 	client, done, err := t.open(ctx)
 	if err != nil {
 		return nil, err
@@ -21,16 +21,17 @@ func RefreshKeys(ctx context.Context, t Target) (Printable, error) {
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	var result refreshedKeys
+	var result RefreshedKeys
 	if err := extension.RefreshKeys.Do(ctx, client, keyrefresh.Request{}, &result); err != nil {
 		return nil, fmt.Errorf("refresh keys: %w", err)
 	}
 	return &result, result.check()
 }
 
-type refreshedKeys keyrefresh.Result
+// RefreshedKeys is the result of RefreshKeys.
+type RefreshedKeys keyrefresh.Result
 
-func (r *refreshedKeys) check() error {
+func (r *RefreshedKeys) check() error {
 	var failed []int32
 	issuers := 0
 	for _, node := range r.Nodes {
@@ -48,8 +49,8 @@ func (r *refreshedKeys) check() error {
 	return nil
 }
 
-// WriteTable prints a row for each node and issuer.
-func (r *refreshedKeys) WriteTable(w io.Writer) error {
+// WriteRefreshedKeys prints a row for each node and issuer.
+func WriteRefreshedKeys(w io.Writer, r *RefreshedKeys) error {
 	t := NewTableWriter(w, "NODE", "ISSUER", "KEYS", "RESULT")
 	for _, node := range r.Nodes {
 		if len(node.Issuers) == 0 {

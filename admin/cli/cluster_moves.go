@@ -59,8 +59,8 @@ func (c *ClusterDescription) waitsFor(p *TroubledPartition, to []int32) string {
 	return strings.Join(reasons, "; ")
 }
 
-// writeMoves lists the first moves, or all if partitions were requested.
-func (c *ClusterDescription) writeMoves(w io.Writer) error {
+// writeClusterMoves lists the first moves, or all if partitions were requested.
+func writeClusterMoves(w io.Writer, c *ClusterDescription) error {
 	if len(c.Moves) == 0 {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 
 // CheckProduction runs the checklist of docs/production.md, and accepts the findings of the checks in ignore. If the request fails, the report
 // has every check as not checked. The error is a UsageError.
-func CheckProduction(ctx context.Context, t Target, ignore []string) (report Printable, ready bool, err error) {
+func CheckProduction(ctx context.Context, t Target, ignore []string) (report *checklist.Report, ready bool, err error) {
 	for _, name := range ignore {
 		if !slices.Contains(checklist.Names(), name) {
 			return nil, false, usagef("unknown check %q: use one of %s", name, strings.Join(checklist.Names(), ", "))
@@ -36,13 +36,11 @@ func CheckProduction(ctx context.Context, t Target, ignore []string) (report Pri
 	}
 	r.SkipMissing(reason)
 	r.Finish(ignore)
-	return (*productionReport)(r), r.Ready, nil
+	return r, r.Ready, nil
 }
 
-type productionReport checklist.Report
-
-// WriteTable prints the checks, then each distinct reason why some could not run, then the verdict.
-func (r *productionReport) WriteTable(w io.Writer) error {
+// WriteProductionReport prints the checks, then each distinct reason why some could not run, then the verdict.
+func WriteProductionReport(w io.Writer, r *checklist.Report) error {
 	line := func(status, text string) { fmt.Fprintln(w, EscapeControl(fmt.Sprintf("%-12s %s", status, text))) }
 	var unchecked []string
 	for _, c := range r.Checks {

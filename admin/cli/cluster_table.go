@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// WriteTable prints the totals, the quorum, the nodes and, if requested, the unhealthy partitions.
-func (c *ClusterDescription) WriteTable(w io.Writer) error {
+// WriteClusterDescription prints the totals, the quorum, the nodes and, if requested, the unhealthy partitions.
+func WriteClusterDescription(w io.Writer, c *ClusterDescription) error {
 	t := NewTableWriter(w)
 	t.Row("cluster", orDash(c.ID))
 	controller := orNone(c.Controller)
@@ -29,15 +29,15 @@ func (c *ClusterDescription) WriteTable(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, write := range []func(io.Writer) error{c.writeQuorum, c.writeNodes, c.writeMoves, c.writeUnhealthy} {
-		if err := write(w); err != nil {
+	for _, write := range []func(io.Writer, *ClusterDescription) error{writeQuorum, writeNodes, writeClusterMoves, writeUnhealthy} {
+		if err := write(w, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *ClusterDescription) writeQuorum(w io.Writer) error {
+func writeQuorum(w io.Writer, c *ClusterDescription) error {
 	if c.Quorum == nil {
 		return nil
 	}
@@ -49,12 +49,12 @@ func (c *ClusterDescription) writeQuorum(w io.Writer) error {
 		if m.End < 0 {
 			end = nil
 		}
-		t.Row(m.Node, m.status(), orMinus(end), orMinus(m.Lag), timeCell(m.LastFetch), timeCell(m.LastCaughtUp), orDash(m.Directory))
+		t.Row(m.Node, quorumMemberStatus(m), orMinus(end), orMinus(m.Lag), timeCell(m.LastFetch), timeCell(m.LastCaughtUp), orDash(m.Directory))
 	}
 	return t.Flush()
 }
 
-func (m *QuorumMember) status() string {
+func quorumMemberStatus(m *QuorumMember) string {
 	switch {
 	case m.Leader:
 		return "leader"
@@ -71,7 +71,7 @@ func timeCell(t *time.Time) string {
 	return t.Format("2006-01-02T15:04:05.000Z07:00")
 }
 
-func (c *ClusterDescription) writeNodes(w io.Writer) error {
+func writeNodes(w io.Writer, c *ClusterDescription) error {
 	fmt.Fprintln(w)
 	t := NewTableWriter(w, "NODE", "ADDRESS", "RACK", "ROLES", "STATE", "LEADERS", "REPLICAS", "BYTES", "FREE", "DISK", "VERSION")
 	for i := range c.Nodes {
@@ -82,7 +82,7 @@ func (c *ClusterDescription) writeNodes(w io.Writer) error {
 	return t.Flush()
 }
 
-func (c *ClusterDescription) writeUnhealthy(w io.Writer) error {
+func writeUnhealthy(w io.Writer, c *ClusterDescription) error {
 	if !c.options.Partitions {
 		return nil
 	}

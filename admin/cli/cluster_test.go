@@ -89,7 +89,7 @@ func TestUnhealthyPartitionsAreCounted(t *testing.T) {
 	if n := d.Nodes[2]; n.ID != 3 || n.State != nodeMissing || n.Replicas != 3 || d.Nodes[0].Leaders != 2 {
 		t.Errorf("%+v", d.Nodes)
 	}
-	golden(t, strings.SplitAfter(table(t, d), "VERSION\n")[1], `
+	golden(t, strings.SplitAfter(table(t, WithTable(d, WriteClusterDescription)), "VERSION\n")[1], `
 	1     -        -     -      up       2        4         -      -     -     -
 	2     -        -     -      up       1        3         -      -     -     -
 	3     -        -     -      missing  0        3         -      -     -     -
@@ -137,14 +137,14 @@ func TestQuorumIsShownWithMemberLag(t *testing.T) {
 			*m.LastFetch, *m.LastCaughtUp = m.LastFetch.UTC(), m.LastCaughtUp.UTC()
 		}
 	}
-	golden(t, strings.SplitAfter(strings.Split(table(t, d), "\n\nNODE")[0]+"\n", "led by preferred replica  0\n\n")[1], `
+	golden(t, strings.SplitAfter(strings.Split(table(t, WithTable(d, WriteClusterDescription)), "\n\nNODE")[0]+"\n", "led by preferred replica  0\n\n")[1], `
 	QUORUM  STATUS    END  LAG  LAST-FETCH                LAST-CAUGHT-UP            DIRECTORY
 	1       leader    42   0    1970-01-01T00:00:01.000Z  1970-01-01T00:00:01.000Z  -
 	2       voter     -    -    -                         -                         -
 	0       observer  30   12   1970-01-01T00:00:00.500Z  1970-01-01T00:00:00.500Z  -
 	`)
-	if !strings.HasPrefix(table(t, d), "cluster                       -\ncontroller                    1 (epoch 7)\n") {
-		t.Errorf("got\n%s", table(t, d))
+	if !strings.HasPrefix(table(t, WithTable(d, WriteClusterDescription)), "cluster                       -\ncontroller                    1 (epoch 7)\n") {
+		t.Errorf("got\n%s", table(t, WithTable(d, WriteClusterDescription)))
 	}
 }
 

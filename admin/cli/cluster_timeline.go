@@ -37,8 +37,8 @@ func ForkTimeline(ctx context.Context, t Target, o ForkTimelineOptions) (*Forked
 	return &forked, nil
 }
 
-// WriteTable prints the new timeline and the next step.
-func (f *ForkedTimeline) WriteTable(w io.Writer) error {
+// WriteForkedTimeline prints the new timeline and the next step.
+func WriteForkedTimeline(w io.Writer, f *ForkedTimeline) error {
 	_, err := fmt.Fprintf(w, "the cluster is on timeline %s, a child of %s; restart its nodes one at a time to resume uploads and backups\n", f.Timeline, f.Parent)
 	return err
 }

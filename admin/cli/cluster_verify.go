@@ -131,8 +131,8 @@ func (r *ReplicaReport) err() error {
 	return nil
 }
 
-// WriteTable prints the partitions that need attention, and a summary.
-func (r *ReplicaReport) WriteTable(w io.Writer) error {
+// WriteReplicaReport prints the partitions that need attention, and a summary.
+func WriteReplicaReport(w io.Writer, r *ReplicaReport) error {
 	line := func(format string, args ...any) { fmt.Fprintln(w, EscapeControl(fmt.Sprintf(format, args...))) }
 	for _, p := range r.Partitions {
 		if p.Status == consistency.Consistent || p.Status == consistency.SingleReplica {

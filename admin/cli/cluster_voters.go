@@ -28,8 +28,8 @@ const (
 	nodeRemoved  = "removed"
 )
 
-// WriteTable prints the node on a line.
-func (c *NodeChange) WriteTable(w io.Writer) error {
+// WriteNodeChange prints the node on a line.
+func WriteNodeChange(w io.Writer, c *NodeChange) error {
 	t := NewTableWriter(w, "NODE", "RESULT", "DIRECTORY")
 	t.Row(strconv.Itoa(int(c.Node)), c.Result, orDash(c.Directory))
 	return t.Flush()

@@ -81,8 +81,8 @@ type AlteredConfigs struct {
 	Warning string         `json:"warning,omitempty"` // names the properties that have no effect
 }
 
-// WriteTable prints a sentence, and one line for each property.
-func (a *AlteredConfigs) WriteTable(w io.Writer) error {
+// WriteAlteredConfigs prints a sentence, and one line for each property.
+func WriteAlteredConfigs(w io.Writer, a *AlteredConfigs) error {
 	verb := "changed"
 	if a.DryRun {
 		verb = "would change:"
@@ -90,12 +90,12 @@ func (a *AlteredConfigs) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s %v\n", verb, ConfigResource{a.Kind, a.Name})
 	t := NewTableWriter(w, "KEY", "CHANGE", "VALUE", "BEFORE")
 	for _, c := range a.Changes {
-		t.Row(c.cells()...)
+		t.Row(configChangeCells(c)...)
 	}
 	return t.Flush()
 }
 
-func (c ConfigChange) cells() []any {
+func configChangeCells(c ConfigChange) []any {
 	cells := []any{c.Name, c.Op, shownValue(c.Value, c.Value == nil && c.Op != ConfigUnset), shownValue(c.Before, false)}
 	if c.Consequence != "" {
 		cells = append(cells, c.Consequence)

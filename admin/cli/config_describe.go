@@ -53,12 +53,12 @@ type ConfigValueSynonym struct {
 // ConfigDescriptions are in request order, or sorted by name.
 type ConfigDescriptions []ConfigDescription
 
-// WriteTable prints a table for each resource.
-func (l ConfigDescriptions) WriteTable(w io.Writer) error {
-	return writeTables(w, l, (*ConfigDescription).writeTable)
+// WriteConfigDescriptions prints a table for each resource.
+func WriteConfigDescriptions(w io.Writer, l ConfigDescriptions) error {
+	return writeTables(w, l, writeConfigDescription)
 }
 
-func (d *ConfigDescription) writeTable(w io.Writer) error {
+func writeConfigDescription(w io.Writer, d *ConfigDescription) error {
 	fmt.Fprintln(w, ConfigResource{d.Kind, d.Name})
 	if len(d.Configs) == 0 {
 		_, err := fmt.Fprintln(w, "nothing differs from the defaults")
@@ -71,16 +71,16 @@ func (d *ConfigDescription) writeTable(w io.Writer) error {
 	t := NewTableWriter(w, columns...)
 	for i := range d.Configs {
 		c := &d.Configs[i]
-		cells := []any{c.Name, c.shown(), c.Source}
+		cells := []any{c.Name, configValueCell(c), c.Source}
 		if d.verbose {
-			cells = append(cells, orDash(c.Type), yesOrDash(c.ReadOnly), c.synonyms())
+			cells = append(cells, orDash(c.Type), yesOrDash(c.ReadOnly), synonymsCell(c))
 		}
 		t.Row(cells...)
 	}
 	return t.Flush()
 }
 
-func (c *ConfigValue) shown() string { return shownValue(c.Value, c.Sensitive) }
+func configValueCell(c *ConfigValue) string { return shownValue(c.Value, c.Sensitive) }
 
 // shownValue prepares a value for a table, in which a line break would end the row.
 func shownValue(v *string, sensitive bool) string {
@@ -102,7 +102,7 @@ func yesOrDash(b bool) string {
 	return "-"
 }
 
-func (c *ConfigValue) synonyms() string {
+func synonymsCell(c *ConfigValue) string {
 	parts := make([]string, len(c.Synonyms))
 	for i, s := range c.Synonyms {
 		parts[i] = fmt.Sprintf("%s:%s=%s", s.Source, s.Name, shownValue(s.Value, c.Sensitive))

@@ -27,8 +27,8 @@ type ConfigDifference struct {
 	Sensitive bool    `json:"sensitive,omitempty"` // a secret that is set
 }
 
-// WriteTable prints one line for each property.
-func (d *ConfigDiff) WriteTable(w io.Writer) error {
+// WriteConfigDiff prints one line for each property.
+func WriteConfigDiff(w io.Writer, d *ConfigDiff) error {
 	if len(d.Differences) == 0 {
 		_, err := fmt.Fprintf(w, "%s and %s do not differ\n", d.Left, d.Right)
 		return err

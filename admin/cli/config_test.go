@@ -54,7 +54,7 @@ func TestPropertiesAreSetChangedAndUnset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, altered), `
+	golden(t, table(t, WithTable(altered, WriteAlteredConfigs)), `
 	changed topic a
 	KEY             CHANGE  VALUE    BEFORE
 	cleanup.policy  append  compact  delete
@@ -83,7 +83,7 @@ func TestADryRunChangesNoProperty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, regexp.MustCompile(`\d{4}-\S+Z`).ReplaceAllString(table(t, altered), "TIME"), `
+	golden(t, regexp.MustCompile(`\d{4}-\S+Z`).ReplaceAllString(table(t, WithTable(altered, WriteAlteredConfigs)), "TIME"), `
 	would change: topic a
 	KEY           CHANGE  VALUE  BEFORE
 	retention.ms  set     1000   604800000  Records older than TIME will be deleted: up to 0 of 0 now.
@@ -100,7 +100,7 @@ func TestOnlyNonDefaultConfigsAreDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, list), `
+	golden(t, table(t, WithTable(list, WriteConfigDescriptions)), `
 	topic a
 	KEY           VALUE  SOURCE
 	retention.ms  1000   DYNAMIC_TOPIC_CONFIG
@@ -112,7 +112,7 @@ func TestOnlyNonDefaultConfigsAreDescribed(t *testing.T) {
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) || len(all) != 1 || len(all[0].Configs) < 5 {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	if got := table(t, all); !strings.Contains(got, "KEY ") || !strings.Contains(got, "READ-ONLY  SYNONYMS\n") {
+	if got := table(t, WithTable(all, WriteConfigDescriptions)); !strings.Contains(got, "KEY ") || !strings.Contains(got, "READ-ONLY  SYNONYMS\n") {
 		t.Errorf("got\n%s", got)
 	}
 }
@@ -125,7 +125,7 @@ func TestConfigurationsAreCompared(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := table(t, diff); !strings.HasPrefix(got, "KEY             topic a  ") || strings.Contains(got, "retention.ms") ||
+	if got := table(t, WithTable(diff, WriteConfigDiff)); !strings.HasPrefix(got, "KEY             topic a  ") || strings.Contains(got, "retention.ms") ||
 		!strings.Contains(got, "cleanup.policy  compact  ") || !strings.Contains(got, "segment.ms      ") {
 		t.Errorf("got\n%s", got)
 	}
@@ -155,13 +155,13 @@ func TestDefaultsComeFromTheLastSynonym(t *testing.T) {
 		entry("no.default", &own, set, false),
 		entry("set.to.default", &own, set, false, "5"),
 	})
-	golden(t, table(t, diff), `
+	golden(t, table(t, WithTable(diff, WriteConfigDiff)), `
 	KEY         topic a   default
 	differs     5         7
 	hidden      (hidden)  7
 	no.default  5         -
 	`)
-	golden(t, table(t, diffDefaults(ConfigResource{Kind: "broker"}, nil)), "broker default and default do not differ\n")
+	golden(t, table(t, WithTable(diffDefaults(ConfigResource{Kind: "broker"}, nil), WriteConfigDiff)), "broker default and default do not differ\n")
 }
 
 func TestResourcesHaveKindsAndNames(t *testing.T) {

@@ -1,11 +1,7 @@
 package cli
 
 import (
-	"bufio"
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"maps"
 	"slices"
 
@@ -14,8 +10,8 @@ import (
 	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
-// ConsumeOptions specify which records to read and how to print them.
-type ConsumeOptions struct {
+// ReadOptions specify which records to read.
+type ReadOptions struct {
 	Topic         string
 	Partitions    []int32 // empty: all
 	Start         Start
@@ -34,33 +30,20 @@ type ConsumeOptions struct {
 	// outside [start, end), in epoch milliseconds.
 	CompareTimes func(start, end int64)
 
-	Output        Format // Text (by Template), Table, JSON or YAML
-	Template      string // see RecordFormat
-	KeyEncoding   Encoding
-	ValueEncoding Encoding
-	// Filter, if not nil, selects the records that Consume and ReadRecords deliver and count. Group members do not use it.
+	// Filter, if not nil, selects the records that ReadRecords delivers and counts. Group members do not use it.
 	Filter func(*kgo.Record) bool
-	// Deserialize, if not nil, modifies a copy of each record before it is printed. An error ends the reading.
-	Deserialize func(*kgo.Record) error
 
 	// Skipped, if not nil, is called when a partition continues at another offset than the expected one, as after retention has
 	// deleted unread records. With UntilEnd, the reading then also ends with an error, after the remaining records.
 	Skipped func(error)
-
-	Progress *Progress // counts the records; may be nil
-
-	topicColumn bool // print the topic in tables, because there are several
 }
 
-// NewConsumeOptions returns the defaults: all records, old and new, with one value in each line.
-func NewConsumeOptions(topic string) ConsumeOptions {
-	return ConsumeOptions{
-		Topic: topic, Start: Start{kind: fromEarliest},
-		Output: Text, Template: `%s\n`, KeyEncoding: String, ValueEncoding: String,
-	}
+// NewReadOptions returns the defaults: all records, old and new.
+func NewReadOptions(topic string) ReadOptions {
+	return ReadOptions{Topic: topic, Start: Start{kind: fromEarliest}}
 }
 
-// ConsumeSummary counts what was printed.
+// ConsumeSummary counts what the sink has taken.
 type ConsumeSummary struct {
 	Records int64
 	Bytes   int64 // keys and values
@@ -74,18 +57,9 @@ type RecordSink interface {
 	Flush() error
 }
 
-// Consume prints records to out. See ReadRecords.
-func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (ConsumeSummary, error) {
-	printer, err := newRecordPrinter(o, out)
-	if err != nil {
-		return ConsumeSummary{}, err
-	}
-	return ReadRecords(ctx, t, o, printer)
-}
-
 // ReadRecords passes records to a sink until the end that o specifies, or until ctx ends. That is an error only with Count or UntilEnd,
 // because a consumer without an end can only be stopped that way.
-func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink) (_ ConsumeSummary, err error) {
+func ReadRecords(ctx context.Context, t Target, o ReadOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
@@ -120,7 +94,7 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 	return readSpans(ctx, t, o, spans, to)
 }
 
-func readSpans(ctx context.Context, t Target, o ConsumeOptions, spans map[int32]span, to RecordSink) (ConsumeSummary, error) {
+func readSpans(ctx context.Context, t Target, o ReadOptions, spans map[int32]span, to RecordSink) (ConsumeSummary, error) {
 	options := consumerOptions(t, o, to)
 	options.Partitions = map[delivery.TopicPartition]int64{}
 	if o.UntilEnd {
@@ -156,7 +130,7 @@ func readSpans(ctx context.Context, t Target, o ConsumeOptions, spans map[int32]
 }
 
 // consumerOptions are those that do not depend on a group. A sink that implements delivery.Memory accounts for the fetched records.
-func consumerOptions(t Target, o ConsumeOptions, to RecordSink, own ...kgo.Opt) delivery.ConsumerOptions {
+func consumerOptions(t Target, o ReadOptions, to RecordSink, own ...kgo.Opt) delivery.ConsumerOptions {
 	memory, _ := to.(delivery.Memory)
 	return delivery.ConsumerOptions{
 		Connect: func(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
@@ -165,66 +139,3 @@ func consumerOptions(t Target, o ConsumeOptions, to RecordSink, own ...kgo.Opt) 
 		ReadCommitted: o.ReadCommitted, Timeout: t.timeout(), Memory: memory,
 	}
 }
-
-// recordPrinter writes records in one of the formats.
-type recordPrinter struct {
-	o      ConsumeOptions
-	format *RecordFormat
-	out    *bufio.Writer
-	buf    []byte
-	header bool // the header of the table has been written
-}
-
-func newRecordPrinter(o ConsumeOptions, out io.Writer) (*recordPrinter, error) {
-	p := &recordPrinter{o: o, out: bufio.NewWriterSize(out, 64<<10)}
-	template := o.Template
-	if o.Output == Table {
-		template = tableRow
-		if o.topicColumn {
-			template = `%t\t` + tableRow
-		}
-	}
-	var err error
-	if p.format, err = ParseRecordFormat(template, o.KeyEncoding, o.ValueEncoding); err != nil {
-		return nil, err
-	}
-	p.format.escape = o.Output == Table
-	return p, nil
-}
-
-// tableRow separates cells by tabs, because the widths of later records are unknown.
-const tableRow = `%p\t%o\t%T\t%k\t%s\n`
-
-// Record implements RecordSink.
-func (p *recordPrinter) Record(r *kgo.Record) error {
-	if p.o.Deserialize != nil {
-		r = new(*r)
-		if err := p.o.Deserialize(r); err != nil {
-			return errors.Join(err, p.Flush())
-		}
-	}
-	p.o.Progress.Add(1)
-	switch p.o.Output {
-	case JSON:
-		return writeJSON(p.out, newJSONRecord(r, p.o.KeyEncoding, p.o.ValueEncoding), "")
-	case YAML:
-		if _, err := p.out.WriteString("---\n"); err != nil {
-			return err
-		}
-		return writeYAML(p.out, newJSONRecord(r, p.o.KeyEncoding, p.o.ValueEncoding))
-	case Table:
-		if !p.header {
-			p.header = true
-			if p.o.topicColumn {
-				fmt.Fprint(p.out, "TOPIC\t")
-			}
-			fmt.Fprintln(p.out, "PARTITION\tOFFSET\tTIMESTAMP\tKEY\tVALUE")
-		}
-	}
-	p.buf = p.format.Append(p.buf[:0], r)
-	_, err := p.out.Write(p.buf)
-	return err
-}
-
-// Flush implements RecordSink.
-func (p *recordPrinter) Flush() error { return p.out.Flush() }

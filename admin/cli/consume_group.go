@@ -4,17 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
-// ConsumeGroupOptions specify how to read as a member of a group. Topic and Partitions of ConsumeOptions are not used, and Start is for
+// MemberOptions specify how to read as a member of a group. Topic and Partitions of ReadOptions are not used, and Start is for
 // partitions without a committed offset: earliest, latest or a time.
-type ConsumeGroupOptions struct {
-	ConsumeOptions
+type MemberOptions struct {
+	ReadOptions
 	Topics     []string
 	Regex      bool // Topics are regular expressions; not with UntilEnd
 	Group      string
@@ -27,20 +26,10 @@ type ConsumeGroupOptions struct {
 // Assignors distribute partitions among the members of a group.
 var Assignors = []string{"cooperative-sticky", "range", "roundrobin", "sticky"}
 
-// ConsumeGroup prints records to out as a member of a group. See ReadAsMember.
-func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.Writer) (ConsumeSummary, error) {
-	o.ConsumeOptions.topicColumn = len(o.Topics) > 1
-	printer, err := newRecordPrinter(o.ConsumeOptions, out)
-	if err != nil {
-		return ConsumeSummary{}, err
-	}
-	return ReadAsMember(ctx, t, o, printer)
-}
-
 // ReadAsMember passes records to a sink as a member of a group until the end that o specifies, or until ctx ends, which is an error only if
 // there is such an end. It commits every few seconds, before partitions go to another member, and at the end, and only records that the
 // sink has accepted. With UntilEnd it stops at the ends that its partitions had when the command started.
-func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
+func ReadAsMember(ctx context.Context, t Target, o MemberOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	options, err := memberConsumerOptions(t, o, to)
@@ -58,7 +47,7 @@ func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 		o.Joining(consumer.Client())
 	}
 	o.Filter = nil
-	c := &consumption{o: o.ConsumeOptions, consumer: consumer, to: to, flushEvery: maxUnflushedRecords}
+	c := &consumption{o: o.ReadOptions, consumer: consumer, to: to, flushEvery: maxUnflushedRecords}
 	err = c.run(ctx)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.timeout()) // also after an interrupt
 	defer cancel()
@@ -67,7 +56,7 @@ func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 
 const maxUnflushedRecords = 500
 
-func memberConsumerOptions(t Target, o ConsumeGroupOptions, to RecordSink) (options delivery.ConsumerOptions, err error) {
+func memberConsumerOptions(t Target, o MemberOptions, to RecordSink) (options delivery.ConsumerOptions, err error) {
 	balancer := delivery.Balancer(o.Assignor)
 	switch {
 	case balancer == nil:
@@ -81,7 +70,7 @@ func memberConsumerOptions(t Target, o ConsumeGroupOptions, to RecordSink) (opti
 	if o.InstanceID != "" {
 		own = append(own, kgo.InstanceID(o.InstanceID))
 	}
-	options = consumerOptions(t, o.ConsumeOptions, to, own...)
+	options = consumerOptions(t, o.ReadOptions, to, own...)
 	options.Group = o.Group
 	options.Topics = o.Topics
 	options.Regex = o.Regex
@@ -92,7 +81,7 @@ func memberConsumerOptions(t Target, o ConsumeGroupOptions, to RecordSink) (opti
 }
 
 // checkTopics rejects a wrong name. A member would wait for that topic forever.
-func checkTopics(ctx context.Context, t Target, o ConsumeGroupOptions) error {
+func checkTopics(ctx context.Context, t Target, o MemberOptions) error {
 	if o.Regex {
 		return nil
 	}

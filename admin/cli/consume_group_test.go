@@ -25,7 +25,7 @@ type runningMember struct {
 
 func startMember(ctx context.Context, t *testing.T, target Target, o ConsumeGroupOptions) *runningMember {
 	t.Helper()
-	o.ConsumeOptions = memberOptions(o.ConsumeOptions)
+	o = memberOptions(o)
 	r, w := io.Pipe()
 	m := &runningMember{lines: bufio.NewReader(r), out: w, ended: make(chan error, 1)}
 	go func() {
@@ -37,13 +37,9 @@ func startMember(ctx context.Context, t *testing.T, target Target, o ConsumeGrou
 	return m
 }
 
-func memberOptions(o ConsumeOptions) ConsumeOptions {
-	n := NewConsumeOptions("")
-	n.Count, n.UntilEnd = o.Count, o.UntilEnd
-	if o.Start.kind != fromEarliest {
-		n.Start = o.Start
-	}
-	return n
+func memberOptions(o ConsumeGroupOptions) ConsumeGroupOptions {
+	o.PrintOptions = NewConsumeOptions("").PrintOptions
+	return o
 }
 
 func (m *runningMember) line(t *testing.T) string {
@@ -60,7 +56,7 @@ func (m *runningMember) end() error { return <-m.ended }
 // consumeGroup runs a member to its end and returns what it printed.
 func consumeGroup(t *testing.T, target Target, o ConsumeGroupOptions) string {
 	t.Helper()
-	o.ConsumeOptions = memberOptions(o.ConsumeOptions)
+	o = memberOptions(o)
 	var out bytes.Buffer
 	if _, err := ConsumeGroup(t.Context(), target, o, &out); err != nil {
 		t.Fatal(err)
@@ -80,7 +76,7 @@ func committed(t *testing.T, target Target, group string) []GroupPartition {
 func TestAMemberCommitsWhatItPrintedAndNothingElse(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 10)
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ConsumeOptions: ConsumeOptions{Count: 4}}
+	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ReadOptions: ReadOptions{Count: 4}}
 	if got := consumeGroup(t, target, o); got != "0 1 2 3" {
 		t.Errorf("first: %q", got)
 	}
@@ -109,7 +105,7 @@ func TestAMemberReadsSeveralTopics(t *testing.T) {
 	numbered(t, target, "a", 0, 1)
 	numbered(t, target, "a", 1, 1)
 	numbered(t, target, "b", 0, 1)
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a", "b", "empty"}, Assignor: "range", ConsumeOptions: NewConsumeOptions("")}
+	o := memberOptions(ConsumeGroupOptions{Group: "g", Topics: []string{"a", "b", "empty"}, Assignor: "range"})
 	o.UntilEnd, o.Output = true, Table
 	var out bytes.Buffer
 	s, err := ConsumeGroup(t.Context(), target, o, &out)
@@ -132,7 +128,7 @@ func TestMemberCanStartAtLatestOffset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ConsumeOptions: ConsumeOptions{Start: latest, UntilEnd: true}}
+	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ReadOptions: ReadOptions{Start: latest, UntilEnd: true}}
 	if got := consumeGroup(t, target, o); got != "" {
 		t.Errorf("got %q", got)
 	}
@@ -168,7 +164,7 @@ func TestInvalidMemberOptionsAreRejected(t *testing.T) {
 		"assignor": {Group: "g", Topics: []string{"a"}, Assignor: "x"},
 		"no topic": {Group: "g"},
 		"no group": {Topics: []string{"a"}},
-		"start":    {Group: "g", Topics: []string{"a"}, ConsumeOptions: ConsumeOptions{Start: offset}},
+		"start":    {Group: "g", Topics: []string{"a"}, ReadOptions: ReadOptions{Start: offset}},
 	} {
 		if _, err := ConsumeGroup(t.Context(), target, o, io.Discard); !isUsage(err) {
 			t.Errorf("%s: got %v, want a usage error", name, err)
@@ -187,7 +183,7 @@ func TestMismatchedAssignorIsAnError(t *testing.T) {
 	defer stop()
 	m := startMember(ctx, t, target, ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, Assignor: "range"})
 	m.line(t)
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, Assignor: "roundrobin", ConsumeOptions: NewConsumeOptions("")}
+	o := memberOptions(ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, Assignor: "roundrobin"})
 	_, err := ConsumeGroup(t.Context(), target, o, io.Discard)
 	if err == nil || !strings.Contains(err.Error(), "INCONSISTENT_GROUP_PROTOCOL") {
 		t.Errorf("got %v", err)
@@ -202,16 +198,16 @@ func TestMemberDoesNotWaitForDeletedRecords(t *testing.T) {
 	t.Parallel()
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 10)
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ConsumeOptions: memberOptions(ConsumeOptions{Count: 4})}
+	o := memberOptions(ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, Count: 4})
 	consumeGroup(t, target, o)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	admin, done, err := target.admin(ctx)
+	client, err := target.Connect(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer done()
-	if _, err := admin.DeleteRecords(ctx, kadm.Offsets{"a": {0: {Topic: "a", At: 10}}}); err != nil {
+	defer client.Close()
+	if _, err := kadm.NewClient(client).DeleteRecords(ctx, kadm.Offsets{"a": {0: {Topic: "a", At: 10}}}); err != nil {
 		t.Fatal(err)
 	}
 	o.Count = 0

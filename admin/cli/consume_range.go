@@ -64,7 +64,7 @@ func FormatRanges(ranges map[int32]OffsetRange) []string {
 }
 
 // spansOfRanges clamps o.Ranges to the offsets that exist.
-func spansOfRanges(o ConsumeOptions, starts, ends kadm.ListedOffsets) (map[int32]span, error) {
+func spansOfRanges(o ReadOptions, starts, ends kadm.ListedOffsets) (map[int32]span, error) {
 	all := make(map[int32]span, len(o.Ranges))
 	for p, r := range o.Ranges {
 		start, ok := starts.Lookup(o.Topic, p)
@@ -102,7 +102,7 @@ func ParseEnd(s string, now time.Time) (End, error) {
 // timeRange returns the timestamps to select if o ends at a time. Producers choose timestamps, so a record of that range can follow any
 // number of later ones, and the partitions must be read to their ends. A delayed topic is the exception: its times are due times, which
 // only the broker knows, and which increase with the offsets.
-func timeRange(ctx context.Context, client *kgo.Client, o ConsumeOptions, ends map[int32]kadm.ListedOffset) *timetext.Range {
+func timeRange(ctx context.Context, client *kgo.Client, o ReadOptions, ends map[int32]kadm.ListedOffset) *timetext.Range {
 	if o.End.time.IsZero() || len(o.Ranges) > 0 {
 		return nil
 	}
@@ -118,7 +118,7 @@ func timeRange(ctx context.Context, client *kgo.Client, o ConsumeOptions, ends m
 }
 
 // selectTimes adds a time range to the filter, unless the caller compares timestamps itself.
-func (o *ConsumeOptions) selectTimes(times *timetext.Range) {
+func (o *ReadOptions) selectTimes(times *timetext.Range) {
 	switch filter := o.Filter; {
 	case times == nil:
 	case o.CompareTimes != nil:
@@ -131,7 +131,7 @@ func (o *ConsumeOptions) selectTimes(times *timetext.Range) {
 }
 
 // limit returns the end offsets of the partitions, lowered to e where that is earlier.
-func (e End) limit(ctx context.Context, admin *kadm.Client, o ConsumeOptions, ends kadm.ListedOffsets) (kadm.ListedOffsets, error) {
+func (e End) limit(ctx context.Context, admin *kadm.Client, o ReadOptions, ends kadm.ListedOffsets) (kadm.ListedOffsets, error) {
 	var later kadm.ListedOffsets
 	if !e.time.IsZero() {
 		var err error

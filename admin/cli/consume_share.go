@@ -4,26 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ConsumeShare prints records to out as a member of a share group. See ReadAsSharer.
-func ConsumeShare(ctx context.Context, t Target, o ConsumeGroupOptions, out io.Writer) (ConsumeSummary, error) {
-	o.ConsumeOptions.topicColumn = len(o.Topics) > 1
-	printer, err := newRecordPrinter(o.ConsumeOptions, out)
-	if err != nil {
-		return ConsumeSummary{}, err
-	}
-	return ReadAsSharer(ctx, t, o, printer)
-}
-
 // ReadAsSharer passes records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is an error
 // only with Count. It accepts the records that the sink has taken. A group config sets the start offset of a new group.
-func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (_ ConsumeSummary, err error) {
+func ReadAsSharer(ctx context.Context, t Target, o MemberOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	o.UntilEnd = false
@@ -36,7 +25,7 @@ func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 			return s.summary, err
 		}
 		if ctx.Err() != nil && !s.finished() {
-			return s.summary, interruption(ctx, o.ConsumeOptions, s.summary)
+			return s.summary, interruption(ctx, o.ReadOptions, s.summary)
 		}
 	}
 	return s.summary, nil
@@ -69,7 +58,7 @@ func (s *shareConsumer) join(ctx context.Context, t Target) error {
 func (s *shareConsumer) finished() bool { return s.o.Count > 0 && s.summary.Records >= s.o.Count }
 
 type shareConsumer struct {
-	o          ConsumeGroupOptions
+	o          MemberOptions
 	client     *kgo.Client
 	to         RecordSink
 	summary    ConsumeSummary

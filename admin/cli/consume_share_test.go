@@ -10,10 +10,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/testing/badbatch"
 )
+
+// valueLines is a RecordSink that keeps each value as a line.
+type valueLines struct{ strings.Builder }
+
+func (l *valueLines) Record(r *kgo.Record) error {
+	l.WriteString(string(r.Value) + "\n")
+	return nil
+}
+
+func (*valueLines) Flush() error { return nil }
 
 func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -28,17 +39,16 @@ func TestShareConsumerKeepsTheRecordsAfterAnUnreadableBatch(t *testing.T) {
 	if _, err := earliest.RequestWith(ctx, scanner.client); err != nil {
 		t.Fatal(err)
 	}
-	o := ConsumeGroupOptions{Group: "workers"}
+	o := MemberOptions{Group: "workers"}
 	o.Topics = []string{"jobs"}
-	o.Template = `%s\n`
-	var out strings.Builder
+	var out valueLines
 	for attempt := 0; attempt < 4 && out.Len() == 0; attempt++ { // kgo may report the error first, and then releases the good records
-		if _, err := ConsumeShare(ctx, target, o, &out); err == nil || !strings.Contains(err.Error(), "gzip") {
+		if _, err := ReadAsSharer(ctx, target, o, &out); err == nil || !strings.Contains(err.Error(), "gzip") {
 			t.Fatalf("the unreadable batch is reported as %v", err)
 		}
 	}
 	if out.String() != strings.Repeat("good\n", 2*badbatch.Offsets) {
-		t.Errorf("printed %q, want the batches before and after the unreadable one", out.String())
+		t.Errorf("read %q, want the batches before and after the unreadable one", out.String())
 	}
 	offsets, err := sharePartitions(t.Context(), kadm.NewClient(scanner.client), "workers")
 	if start := offsets[topicPartition{"jobs", 0}].StartOffset; err != nil || start != 3 {

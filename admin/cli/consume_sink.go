@@ -15,7 +15,7 @@ import (
 
 // consumption passes a consumer's records to a sink. A record counts as processed when the sink has been flushed after it.
 type consumption struct {
-	o        ConsumeOptions
+	o        ReadOptions
 	consumer *delivery.Consumer
 	to       RecordSink
 	// flushEvery limits the records that the next member of a group reads again after a failed write.
@@ -46,7 +46,7 @@ func (c *consumption) run(ctx context.Context) error {
 }
 
 // interruption is the result of a consumer whose context has ended. That is the only way to stop one without an end, and so no error.
-func interruption(ctx context.Context, o ConsumeOptions, summary ConsumeSummary) error {
+func interruption(ctx context.Context, o ReadOptions, summary ConsumeSummary) error {
 	if o.Count <= 0 && !o.UntilEnd {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (c *consumption) read(ctx context.Context) error {
 	return nil
 }
 
-func (o *ConsumeOptions) reportSkip(skip *delivery.Skip) {
+func (o *ReadOptions) reportSkip(skip *delivery.Skip) {
 	if o.Skipped != nil {
 		o.Skipped(skip)
 	}

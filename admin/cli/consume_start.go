@@ -99,7 +99,7 @@ func ParsePartitions(lists []string) ([]int32, error) {
 type span struct{ start, end int64 }
 
 // resolve returns the offsets to read in each partition, and the timestamps that select records among them.
-func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int32]span, *timetext.Range, error) {
+func resolve(ctx context.Context, client *kgo.Client, o ReadOptions) (map[int32]span, *timetext.Range, error) {
 	if o.Positions != nil && !o.UntilEnd {
 		all := map[int32]span{}
 		for p, offset := range o.Positions {
@@ -160,7 +160,7 @@ func resolve(ctx context.Context, client *kgo.Client, o ConsumeOptions) (map[int
 }
 
 // listOffsets lists the offsets of a topic. It ignores errors, such as a missing leader, in partitions that are not selected.
-func listOffsets(ctx context.Context, o ConsumeOptions, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
+func listOffsets(ctx context.Context, o ReadOptions, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
 	listed, err := list(ctx, o.Topic)
 	if err == nil {
 		err = listed.Error()
@@ -180,7 +180,7 @@ func listOffsets(ctx context.Context, o ConsumeOptions, list func(context.Contex
 	return listed, nil
 }
 
-func spans(o ConsumeOptions, starts, ends, times kadm.ListedOffsets) (map[int32]span, error) {
+func spans(o ReadOptions, starts, ends, times kadm.ListedOffsets) (map[int32]span, error) {
 	if len(o.Ranges) > 0 {
 		return spansOfRanges(o, starts, ends)
 	}

@@ -68,8 +68,13 @@ func TestConsumeUntilTimeComparesEachRecord(t *testing.T) {
 	numbered(t, target, "a", 0, 10)
 	numbered(t, target, "a", 0, 10)
 	o := NewConsumeOptions("a")
-	o.Start = Start{kind: fromTime, time: time.UnixMilli(1003)}
-	o.End = End{time: time.UnixMilli(1004)}
+	var err error
+	if o.Start, err = StartAtTime("1970-01-01T00:00:01.003Z", time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if o.End, err = ParseEnd("1970-01-01T00:00:01.004Z", time.Now()); err != nil {
+		t.Fatal(err)
+	}
 	if got := consume(t, target, o); got != "3\n4\n3\n4\n" {
 		t.Errorf("got %q", got)
 	}
@@ -315,7 +320,7 @@ func TestASinkIsFlushedAgainSoonAfterTheLastRecord(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 3)
 	o, s := NewConsumeOptions("a"), &holdingSink{}
-	if _, err := ReadRecords(t.Context(), target, o, s); !errors.Is(err, errFlushedAgain) {
+	if _, err := ReadRecords(t.Context(), target, o.ReadOptions, s); !errors.Is(err, errFlushedAgain) {
 		t.Fatal(err)
 	}
 }
@@ -340,7 +345,7 @@ func TestRangesNeedOnlyTheirOwnLeaders(t *testing.T) {
 		return kadm.ListedOffsets{"a": {0: {}, 1: {Err: kerr.LeaderNotAvailable}}}, nil
 	}
 	for partition, want := range map[int32]error{0: nil, 1: kerr.LeaderNotAvailable} {
-		o := ConsumeOptions{Topic: "a", Ranges: map[int32]OffsetRange{partition: {End: NoEnd}}}
+		o := ReadOptions{Topic: "a", Ranges: map[int32]OffsetRange{partition: {End: NoEnd}}}
 		if _, err := listOffsets(t.Context(), o, list); !errors.Is(err, want) {
 			t.Errorf("partition %d: %v", partition, err)
 		}

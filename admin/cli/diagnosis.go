@@ -46,6 +46,13 @@ func (d *Diagnosis) Watch(t Target) Target {
 	return t
 }
 
+// Warn reports a problem once to the Diagnosis that watches t, if there is one.
+func (t Target) Warn(problem, text string) {
+	if t.diagnosis != nil {
+		t.diagnosis.warn(problem, text)
+	}
+}
+
 // Close ends the calls of Warn.
 func (d *Diagnosis) Close() {
 	if d != nil {

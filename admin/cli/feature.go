@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,8 +28,8 @@ type Feature struct {
 	Max   int16  `json:"max"`   // the highest
 }
 
-// WriteTable prints one line for each feature.
-func (f *Features) WriteTable(w io.Writer) error {
+// WriteFeatures prints one line for each feature.
+func WriteFeatures(w io.Writer, f *Features) error {
 	t := NewTableWriter(w, "FEATURE", "LEVEL", "SUPPORTED")
 	for _, x := range f.Features {
 		supported := fmt.Sprintf("%d-%d", x.Min, x.Max)
@@ -52,10 +53,7 @@ var metadataReleases = []string{
 }
 
 func releaseOf(level int16) string {
-	if i := int(level) - firstRelease; i >= 0 && i < len(metadataReleases) {
-		return metadataReleases[i]
-	}
-	return "?"
+	return cmp.Or(MetadataReleases()[level], "?")
 }
 
 func levelCell(feature string, level int16) string {
@@ -163,8 +161,8 @@ type FeatureChange struct {
 	Result string `json:"result"` // changed, unchanged, or (only with DryRun) would change
 }
 
-// WriteTable prints one line for each feature.
-func (l FeatureChanges) WriteTable(w io.Writer) error {
+// WriteFeatureChanges prints one line for each feature.
+func WriteFeatureChanges(w io.Writer, l FeatureChanges) error {
 	t := NewTableWriter(w, "FEATURE", "BEFORE", "LEVEL", "RESULT")
 	for _, c := range l {
 		t.Row(c.Name, levelCell(c.Name, c.Before), levelCell(c.Name, c.Level), c.Result)

@@ -29,8 +29,8 @@ func TestSupportedFeatureRangesAreIntersected(t *testing.T) {
 	if want := "{5 [{a 3 2 7} {b 0 0 0}]}"; fmt.Sprint(*got) != want {
 		t.Errorf("got %v, want %s", *got, want)
 	}
-	if want := "FEATURE  LEVEL  SUPPORTED\na        3      2-7\nb        0      0-0\n"; table(t, got) != want {
-		t.Errorf("got\n%s", table(t, got))
+	if want := "FEATURE  LEVEL  SUPPORTED\na        3      2-7\nb        0      0-0\n"; table(t, WithTable(got, WriteFeatures)) != want {
+		t.Errorf("got\n%s", table(t, WithTable(got, WriteFeatures)))
 	}
 }
 
@@ -55,12 +55,12 @@ func TestInvalidFeatureLevelsAreUsageErrors(t *testing.T) {
 
 func TestLevelsOfMetadataHaveTheNamesOfReleases(t *testing.T) {
 	now := &Features{Features: []Feature{{metadataVersion, 30, 7, 33}, {"a", 3, 2, 7}}}
-	golden(t, table(t, now), "FEATURE           LEVEL         SUPPORTED\nmetadata.version  30 (4.3-IV0)  7-33 (3.3-IV3 to 4.4-IV2)\na                 3             2-7\n")
+	golden(t, table(t, WithTable(now, WriteFeatures)), "FEATURE           LEVEL         SUPPORTED\nmetadata.version  30 (4.3-IV0)  7-33 (3.3-IV3 to 4.4-IV2)\na                 3             2-7\n")
 	changes, err := (&UpdateFeaturesOptions{Levels: []string{"metadata.version=4.4-IV2"}}).plan(now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, changes), "FEATURE           BEFORE        LEVEL         RESULT\nmetadata.version  30 (4.3-IV0)  33 (4.4-IV2)  changed\n")
+	golden(t, table(t, WithTable(changes, WriteFeatureChanges)), "FEATURE           BEFORE        LEVEL         RESULT\nmetadata.version  30 (4.3-IV0)  33 (4.4-IV2)  changed\n")
 	for _, bad := range []string{"metadata.version=4.4-IV9", "a=4.4-IV2"} {
 		if _, err := (&UpdateFeaturesOptions{Levels: []string{bad}}).plan(now); !isUsage(err) {
 			t.Errorf("%s: %v", bad, err)

@@ -252,16 +252,11 @@ func cutQuoted(s string) (field, rest string, ok bool) {
 	}
 }
 
-// CSV is the reset as --from-file reads it: without the group if there is only one, as Kafka writes it.
-func (r *OffsetReset) CSV() Printable { return (*resetCSV)(r) }
-
-type resetCSV OffsetReset
-
-// WriteTable writes the lines.
-func (r *resetCSV) WriteTable(w io.Writer) error {
+// WriteResetCSV writes the reset as --from-file reads it: without the group if there is only one, as Kafka writes it.
+func WriteResetCSV(w io.Writer, r *OffsetReset) error {
 	out := csv.NewWriter(w)
 	for _, o := range r.Offsets {
-		row := []string{escapeName(o.Group), escapeName(o.Topic), strconv.Itoa(int(o.Partition)), o.offsetText()}
+		row := []string{escapeName(o.Group), escapeName(o.Topic), strconv.Itoa(int(o.Partition)), o.OffsetText()}
 		if r.oneGroup {
 			row = row[1:]
 		}

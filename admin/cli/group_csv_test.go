@@ -112,7 +112,7 @@ func TestAWrongLineOfAnOffsetsFileIsNamed(t *testing.T) {
 func TestExportEscapesControlCharactersReversibly(t *testing.T) {
 	t.Parallel()
 	for _, group := range []string{"a\x1b[2J", "two\nlines", "\xff\u009b", "\"a\",'b'\t", `$'a\x1b'`, `back\nslash`, "grüße"} {
-		text := table(t, (&OffsetReset{Offsets: []ResetOffset{{Group: group, Topic: "t", Offset: 7}}}).CSV())
+		text := exported(t, &OffsetReset{Offsets: []ResetOffset{{Group: group, Topic: "t", Offset: 7}}})
 		if line := strings.TrimSuffix(text, "\n"); EscapeControl(line) != line {
 			t.Errorf("%q is exported as %q", group, line)
 		}
@@ -125,7 +125,7 @@ func TestExportEscapesControlCharactersReversibly(t *testing.T) {
 func TestExportHasNoFormulas(t *testing.T) {
 	t.Parallel()
 	for _, group := range []string{`=HYPERLINK("x")`, "+1", "-1", "@SUM(A1)", " =1", "a;=1+1;"} {
-		text := table(t, (&OffsetReset{Offsets: []ResetOffset{{Group: group, Topic: "-a1", Offset: 7}}}).CSV())
+		text := exported(t, &OffsetReset{Offsets: []ResetOffset{{Group: group, Topic: "-a1", Offset: 7}}})
 		for _, cell := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' }) {
 			if strings.IndexAny(strings.TrimLeft(cell, `" `), "=+-@") == 0 {
 				t.Errorf("%q is exported with the formula %q", group, cell)
@@ -135,4 +135,13 @@ func TestExportHasNoFormulas(t *testing.T) {
 			t.Errorf("%q is read back as %v, %v", group, plan, err)
 		}
 	}
+}
+
+func exported(t *testing.T, r *OffsetReset) string {
+	t.Helper()
+	var text strings.Builder
+	if err := WriteResetCSV(&text, r); err != nil {
+		t.Fatal(err)
+	}
+	return text.String()
 }

@@ -21,8 +21,8 @@ type DeletedGroups struct {
 	Missing []string `json:"missing,omitempty"` // only with IfExists
 }
 
-// WriteTable prints one line for each group.
-func (d *DeletedGroups) WriteTable(w io.Writer) error {
+// WriteDeletedGroups prints one line for each group.
+func WriteDeletedGroups(w io.Writer, d *DeletedGroups) error {
 	for _, name := range d.Deleted {
 		if _, err := fmt.Fprintf(w, "deleted group %s\n", EscapeControl(name)); err != nil {
 			return err
@@ -79,8 +79,8 @@ type DeletedOffset struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// WriteTable prints one line for each partition.
-func (d *DeletedOffsets) WriteTable(w io.Writer) error {
+// WriteDeletedOffsets prints one line for each partition.
+func WriteDeletedOffsets(w io.Writer, d *DeletedOffsets) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "STATUS")
 	for _, o := range d.Offsets {
 		status := "deleted"

@@ -174,8 +174,8 @@ func positionFacts(p *diagnosis.Position) string {
 	return p.State.Label() + ": " + text
 }
 
-// writeDiagnosis prints the diagnosis, and the commands for the next step.
-func (g *GroupDescription) writeDiagnosis(w io.Writer) error {
+// writeGroupDiagnosis prints the diagnosis, and the commands for the next step.
+func writeGroupDiagnosis(w io.Writer, g *GroupDescription) error {
 	d := g.Diagnosis
 	if d == nil {
 		return nil

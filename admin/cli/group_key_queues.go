@@ -26,19 +26,19 @@ type KeyOrder struct {
 
 // KeyQueue is a record that blocks later records with its key.
 type KeyQueue struct {
-	Key         *string  `json:"key,omitempty"` // the first 1,024 bytes; nil if it could not be read
-	KeyEncoding Encoding `json:"keyEncoding,omitempty"`
-	KeySize     *int32   `json:"keySize,omitempty"`
-	Blocked     int      `json:"blocked"` // the records behind it, within the look-ahead
-	Topic       string   `json:"topic"`
-	Partition   int32    `json:"partition"`
-	Offset      int64    `json:"offset"`
-	Deliveries  int32    `json:"deliveries"`
-	State       string   `json:"state"`           // ready, locked, backoff, storing or dead_letter
-	Until       string   `json:"until,omitempty"` // RFC 3339: the end of the lock or of the backoff
-	MemberID    string   `json:"memberId,omitempty"`
-	Host        string   `json:"host,omitempty"`
-	ClientID    string   `json:"clientId,omitempty"`
+	Key         *string `json:"key,omitempty"` // the first 1,024 bytes; nil if it could not be read
+	KeyEncoding string  `json:"keyEncoding,omitempty"`
+	KeySize     *int32  `json:"keySize,omitempty"`
+	Blocked     int     `json:"blocked"` // the records behind it, within the look-ahead
+	Topic       string  `json:"topic"`
+	Partition   int32   `json:"partition"`
+	Offset      int64   `json:"offset"`
+	Deliveries  int32   `json:"deliveries"`
+	State       string  `json:"state"`           // ready, locked, backoff, storing or dead_letter
+	Until       string  `json:"until,omitempty"` // RFC 3339: the end of the lock or of the backoff
+	MemberID    string  `json:"memberId,omitempty"`
+	Host        string  `json:"host,omitempty"`
+	ClientID    string  `json:"clientId,omitempty"`
 }
 
 // shareQuery gets from the leaders what a share group's records wait for.
@@ -212,8 +212,8 @@ func somePartitions(list []topicPartition) string {
 	return strings.Join(names, ", ")
 }
 
-// writeTable prints nothing if o is nil.
-func (o *KeyOrder) writeTable(w io.Writer) error {
+// WriteKeyOrder prints nothing if o is nil.
+func WriteKeyOrder(w io.Writer, o *KeyOrder) error {
 	switch {
 	case o == nil:
 		return nil

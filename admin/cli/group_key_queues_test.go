@@ -66,7 +66,7 @@ func TestKeyQueuesThatAreNotKnownAreNotEmpty(t *testing.T) {
 			first = keyqueues.Unknown
 		}
 		var out strings.Builder
-		_ = list[0].KeyOrder.writeTable(&out)
+		_ = WriteKeyOrder(&out, list[0].KeyOrder)
 		if out.String() != row.want || list[0].Partitions[0].LookAhead != first || requests.Load() != 1 ||
 			errors.Is(err, kerr.UnknownServerError) != (row.states[0] == failing) {
 			t.Errorf("%v: %d requests, %v, %+v:\n%s", row.states, requests.Load(), err, list[0].Partitions[0], &out)
@@ -81,7 +81,7 @@ func TestKeyQueueTableShowsAnyKeyOnOneLine(t *testing.T) {
 		queue := KeyQueue{Blocked: 7, Topic: "a", State: "ready"}
 		queue.Key, queue.KeyEncoding, queue.KeySize = previewOf([]byte(key))
 		var out strings.Builder
-		_ = (&KeyOrder{Queues: []KeyQueue{queue}}).writeTable(&out)
+		_ = WriteKeyOrder(&out, &KeyOrder{Queues: []KeyQueue{queue}})
 		if lines := strings.Split(out.String(), "\n"); len(lines) != 4 || strings.Join(strings.Fields(lines[2]), " ") != want+" 7 a 0 0 0 ready - - - -" {
 			t.Errorf("%.20q:\n%s", key, &out)
 		}

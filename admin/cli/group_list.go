@@ -48,8 +48,8 @@ type GroupSummary struct {
 // GroupList is sorted by name.
 type GroupList []GroupSummary
 
-// WriteTable prints one line for each group.
-func (l GroupList) WriteTable(w io.Writer) error {
+// WriteGroupList prints one line for each group.
+func WriteGroupList(w io.Writer, l GroupList) error {
 	t := NewTableWriter(w, "GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "LAG", "DIAGNOSIS")
 	for _, g := range l {
 		lag := orMinus(g.Lag)

@@ -62,8 +62,8 @@ type RedriveTopic struct {
 	OtherGroups []string `json:"otherGroups,omitempty"` // that read To
 }
 
-// WriteTable prints one line for each topic.
-func (r *Redrive) WriteTable(w io.Writer) error {
+// WriteRedrive prints one line for each topic.
+func WriteRedrive(w io.Writer, r *Redrive) error {
 	if len(r.Topics) == 0 {
 		_, err := fmt.Fprintf(w, "%s has no unsent dead letters of group %s\n", r.From, EscapeControl(r.Group))
 		return err

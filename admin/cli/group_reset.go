@@ -57,19 +57,19 @@ type ResetOffset struct {
 	Warning   string `json:"warning,omitempty"` // why it differs from the requested offset, or which waiting records it skips
 }
 
-// offsetText returns the new offset as readResetFile reads it.
-func (o ResetOffset) offsetText() string {
+// OffsetText returns the new offset as readResetFile reads it.
+func (o ResetOffset) OffsetText() string {
 	if o.Offset == NoOffset {
 		return NoOffsetText
 	}
 	return strconv.FormatInt(o.Offset, 10)
 }
 
-// WriteTable prints one line for each partition.
-func (r *OffsetReset) WriteTable(w io.Writer) error {
+// WriteOffsetReset prints one line for each partition.
+func WriteOffsetReset(w io.Writer, r *OffsetReset) error {
 	t := NewTableWriter(w, "GROUP", "TOPIC", "PARTITION", "BEFORE", "NEW-OFFSET")
 	for _, o := range r.Offsets {
-		t.Row(o.Group, o.Topic, o.Partition, orMinus(o.Before), o.offsetText())
+		t.Row(o.Group, o.Topic, o.Partition, orMinus(o.Before), o.OffsetText())
 	}
 	return t.Flush()
 }

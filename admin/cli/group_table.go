@@ -8,29 +8,29 @@ import (
 	"strings"
 )
 
-// WriteTable prints a line and a table for each group. In the view of states, all groups are in one table.
-func (l GroupDescriptions) WriteTable(w io.Writer) error {
+// WriteGroupDescriptions prints a line and a table for each group. In the view of states, all groups are in one table.
+func WriteGroupDescriptions(w io.Writer, l GroupDescriptions) error {
 	if len(l) > 0 && l[0].view == GroupState {
-		return l.writeStates(w)
+		return writeGroupStates(w, l)
 	}
-	return writeTables(w, l, (*GroupDescription).writeTable)
+	return writeTables(w, l, writeGroupDescription)
 }
 
-func (d *GroupDescription) writeTable(w io.Writer) error {
+func writeGroupDescription(w io.Writer, d *GroupDescription) error {
 	fmt.Fprintf(w, "group %s  %s  %s  members %d  coordinator %d\n", EscapeControl(d.Group), d.Type, d.State, d.MemberCount, d.Coordinator.ID)
 	if d.view == GroupMembers {
-		return d.writeMembers(w)
+		return writeGroupMembers(w, d)
 	}
-	if err := d.writeOffsets(w); err != nil {
+	if err := writeGroupOffsets(w, d); err != nil {
 		return err
 	}
-	if err := d.KeyOrder.writeTable(w); err != nil {
+	if err := WriteKeyOrder(w, d.KeyOrder); err != nil {
 		return err
 	}
-	return d.writeDiagnosis(w)
+	return writeGroupDiagnosis(w, d)
 }
 
-func (l GroupDescriptions) writeStates(w io.Writer) error {
+func writeGroupStates(w io.Writer, l GroupDescriptions) error {
 	t := NewTableWriter(w, "GROUP", "TYPE", "STATE", "ASSIGNOR", "MEMBERS", "COORDINATOR")
 	for _, d := range l {
 		t.Row(d.Group, d.Type, d.State, orDash(d.Assignor), d.MemberCount,
@@ -39,7 +39,7 @@ func (l GroupDescriptions) writeStates(w io.Writer) error {
 	return t.Flush()
 }
 
-func (d *GroupDescription) writeOffsets(w io.Writer) error {
+func writeGroupOffsets(w io.Writer, d *GroupDescription) error {
 	if len(d.Partitions) == 0 {
 		_, err := fmt.Fprintln(w, "no offsets and no assignments")
 		return err
@@ -56,7 +56,7 @@ func (d *GroupDescription) writeOffsets(w io.Writer) error {
 			orDash(p.MemberID), orDash(p.Host), orDash(p.ClientID),
 		}
 		if backoff {
-			cells = append(cells, p.Backoff.cells()...)
+			cells = append(cells, waitingCells(p.Backoff)...)
 		}
 		if p.Backoff != nil && p.Backoff.AtLimit {
 			cells = append(cells, "new records are paused: backoff limit reached")
@@ -83,13 +83,13 @@ func orMinus(v *int64) string {
 	return strconv.FormatInt(*v, 10)
 }
 
-func (d *GroupDescription) writeMembers(w io.Writer) error {
+func writeGroupMembers(w io.Writer, d *GroupDescription) error {
 	if len(d.Members) == 0 {
 		_, err := fmt.Fprintln(w, "no members")
 		return err
 	}
 	if d.Members[0].Tasks != nil {
-		return d.writeStreamsMembers(w)
+		return writeStreamsMembers(w, d)
 	}
 	t := NewTableWriter(w, "MEMBER", "INSTANCE", "HOST", "CLIENT-ID", "PARTITIONS", "ASSIGNMENT")
 	for _, m := range d.Members {
@@ -106,7 +106,7 @@ func (d *GroupDescription) writeMembers(w io.Writer) error {
 }
 
 // writeStreamsMembers prints the members of a streams group.
-func (d *GroupDescription) writeStreamsMembers(w io.Writer) error {
+func writeStreamsMembers(w io.Writer, d *GroupDescription) error {
 	t := NewTableWriter(w, "MEMBER", "INSTANCE", "HOST", "CLIENT-ID", "TASKS", "ACTIVE", "STANDBY")
 	for _, m := range d.Members {
 		t.Row(m.MemberID, orDash(m.InstanceID), m.Host, orDash(m.ClientID), len(m.Tasks.Active), orDash(strings.Join(m.Tasks.Active, " ")), orDash(strings.Join(m.Tasks.Standby, " ")))

@@ -59,7 +59,7 @@ func TestLagIsLogEndMinusCommittedOffset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, list), `
+	golden(t, table(t, WithTable(list, WriteGroupDescriptions)), `
 	group g  classic  Empty  members 0  coordinator 0
 	TOPIC   PARTITION  COMMITTED  LOG-END  LAG  MEMBER  HOST  CLIENT-ID
 	orders  0          4          10       6    -       -     -
@@ -72,7 +72,7 @@ func TestLagIsLogEndMinusCommittedOffset(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].Members != nil || list[0].Partitions != nil {
 		t.Fatalf("%+v, %v", list, err)
 	}
-	if got := table(t, list); !strings.HasPrefix(got, "GROUP  TYPE     STATE  ASSIGNOR  MEMBERS  COORDINATOR\ng      classic  Empty  -         0        0 (127.0.0.1:") {
+	if got := table(t, WithTable(list, WriteGroupDescriptions)); !strings.HasPrefix(got, "GROUP  TYPE     STATE  ASSIGNOR  MEMBERS  COORDINATOR\ng      classic  Empty  -         0        0 (127.0.0.1:") {
 		t.Errorf("states:\n%s", got)
 	}
 }
@@ -89,7 +89,7 @@ func TestLagNamesPartitionsWithoutACommittedOffset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, list[:1]), `
+	golden(t, table(t, WithTable(list[:1], WriteGroupDescriptions)), `
 	group g  classic  Empty  members 0  coordinator 0
 	TOPIC   PARTITION  COMMITTED  LOG-END  LAG  MEMBER  HOST  CLIENT-ID
 	orders  0          -          100      -    -       -     -
@@ -100,7 +100,7 @@ func TestLagNamesPartitionsWithoutACommittedOffset(t *testing.T) {
 	`)
 	summaries := GroupList{{Group: "g"}, {Group: "h"}}
 	summaries.AddDetails(t.Context(), target)
-	if got := table(t, summaries); !strings.Contains(got, " 7+   unknown: the broker is Apache Kafka") || !strings.Contains(got, " 2    unknown") {
+	if got := table(t, WithTable(summaries, WriteGroupList)); !strings.Contains(got, " 7+   unknown: the broker is Apache Kafka") || !strings.Contains(got, " 2    unknown") {
 		t.Errorf("want the lags 7+ and 2:\n%s", got)
 	}
 	o.CountOffsets = true
@@ -124,7 +124,7 @@ func TestMissingGroupReturnsErrorWithPartialResult(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, deleted), "group g does not exist\n")
+	golden(t, table(t, WithTable(deleted, WriteDeletedGroups)), "group g does not exist\n")
 }
 
 func TestGroupsAreListedByStateAndType(t *testing.T) {
@@ -239,7 +239,7 @@ func TestResetOfAllTopicsCoversPartitionsWithoutOffset(t *testing.T) {
 			t.Fatalf("%+v: %v", c, err)
 		}
 		if err == nil {
-			golden(t, table(t, r.CSV()), c.want)
+			golden(t, table(t, WithTable(r, WriteResetCSV)), c.want)
 		}
 	}
 }
@@ -280,13 +280,13 @@ func TestAnExportIsReadBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		golden(t, table(t, r.CSV()), c.csv)
+		golden(t, table(t, WithTable(r, WriteResetCSV)), c.csv)
 		file := filepath.Join(t.TempDir(), "plan.csv")
 		if err := os.WriteFile(file, []byte(c.csv), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		again, err := ResetOffsets(t.Context(), target, ResetOffsetsOptions{Groups: c.groups, To: ResetTo{File: file}})
-		if err != nil || table(t, again) != table(t, r) {
+		if err != nil || table(t, WithTable(again, WriteOffsetReset)) != table(t, WithTable(r, WriteOffsetReset)) {
 			t.Errorf("%v: %v", c.groups, err)
 		}
 	}
@@ -334,7 +334,7 @@ func TestOffsetsOfAPartitionAreDeleted(t *testing.T) {
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.Errorf("the topic that is not there: %v", err)
 	}
-	golden(t, table(t, deleted), "TOPIC  PARTITION  STATUS\na      1          deleted\n")
+	golden(t, table(t, WithTable(deleted, WriteDeletedOffsets)), "TOPIC  PARTITION  STATUS\na      1          deleted\n")
 	list, err := DescribeGroups(t.Context(), target, DescribeGroupsOptions{Groups: []string{"g"}, View: GroupOffsets})
 	if err != nil || len(list[0].Partitions) != 1 || list[0].Partitions[0].Partition != 0 {
 		t.Errorf("left: %+v, %v", list, err)
@@ -358,7 +358,7 @@ func TestAnActiveGroupIsNotReset(t *testing.T) {
 	if err != nil || len(list[0].Members) != 1 || !slices.Equal(list[0].Members[0].Assignment["a"], []int32{0}) {
 		t.Fatalf("%+v, %v", list, err)
 	}
-	if got := table(t, list); !strings.HasSuffix(got, "  1           a:0\n") {
+	if got := table(t, WithTable(list, WriteGroupDescriptions)); !strings.HasSuffix(got, "  1           a:0\n") {
 		t.Errorf("members:\n%s", got)
 	}
 	stop()

@@ -113,8 +113,8 @@ func (o *NewIcebergTableOptions) start(p topicPartition, l offsetBounds, stable 
 	return offset, err
 }
 
-// WriteTable prints the first offsets, and the outcome.
-func (r *NewIcebergTableResult) WriteTable(w io.Writer) error {
+// WriteNewIcebergTableResult prints the first offsets, and the outcome.
+func WriteNewIcebergTableResult(w io.Writer, r *NewIcebergTableResult) error {
 	t := NewTableWriter(w, "PARTITION", "FIRST-OFFSET")
 	for partition, offset := range r.Offsets {
 		t.Row(partition, offset)

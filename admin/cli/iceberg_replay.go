@@ -83,8 +83,8 @@ func (r *IcebergReplay) await(ctx context.Context, client *kgo.Client) error {
 	}
 }
 
-// WriteTable prints the counts.
-func (r *IcebergReplay) WriteTable(w io.Writer) error {
+// WriteIcebergReplay prints the counts.
+func WriteIcebergReplay(w io.Writer, r *IcebergReplay) error {
 	t := NewTableWriter(w)
 	t.Row(replayColumns...)
 	t.Row(replayRow(r.Topic, r.Replay)...)

@@ -58,8 +58,8 @@ func (list IcebergTopics) Err() error {
 	return errors.Join(errs...)
 }
 
-// WriteTable prints the tables, and then their locations, partitions, gaps, replays and notes if there are any.
-func (list IcebergTopics) WriteTable(w io.Writer) error {
+// WriteIcebergTopics prints the tables, and then their locations, partitions, gaps, replays and notes if there are any.
+func WriteIcebergTopics(w io.Writer, list IcebergTopics) error {
 	tables := [][]any{{"TOPIC", "MODE", "STATE", "TABLE", "ROWS", "DEAD-LETTERS", "SIZE", "LAG", "LAST-COMMIT"}}
 	locations := [][]any{{"TOPIC", "LOCATION"}}
 	partitions := [][]any{{"TOPIC", "PARTITION", "NEXT-OFFSET", "LAG", "ERROR"}}

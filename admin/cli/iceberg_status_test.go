@@ -27,7 +27,7 @@ TOPIC  PARTITION  GAP      FIRST-OFFSET  LAST-OFFSET  DETECTED
 a      0          deleted  3             4            2026-01-02T03:04:05Z
 `
 	var out strings.Builder
-	if err := list.WriteTable(&out); err != nil || out.String() != want {
+	if err := WriteIcebergTopics(&out, list); err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, &out)
 	}
 }

@@ -64,8 +64,8 @@ func TakeOverIcebergTables(ctx context.Context, t Target, o TakeOverIcebergOptio
 	return tables, errors.Join(errs...)
 }
 
-// WriteTable prints one line for each table.
-func (tables TakenOverTables) WriteTable(w io.Writer) error {
+// WriteTakenOverTables prints one line for each table.
+func WriteTakenOverTables(w io.Writer, tables TakenOverTables) error {
 	if len(tables) == 0 {
 		_, err := fmt.Fprintln(w, "no table was taken over")
 		return err

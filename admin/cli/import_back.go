@@ -23,7 +23,7 @@ type ImportBackOptions struct {
 	LeaveNewPartitions bool
 	// Confirm is called before anything changes; its error ends the command.
 	Confirm  func() error
-	Progress *Progress
+	Progress ProgressReporter // may be nil
 }
 
 // GivenBack is the result of a rollback to Kafka, or its plan in a dry run.
@@ -36,8 +36,8 @@ type GivenBack struct {
 	Commands      []string `json:"commands"`
 }
 
-// WriteTable prints a summary and the remaining manual steps.
-func (b *GivenBack) WriteTable(w io.Writer) error {
+// WriteGivenBack prints a summary and the remaining manual steps.
+func WriteGivenBack(w io.Writer, b *GivenBack) error {
 	text := fmt.Sprintf("Wrote %s back to Kafka on brokers %s, and StreamBus has stopped. Start Kafka on all nodes, then the clients", FormatBytes(b.Bytes), joinInts(b.Brokers))
 	switch {
 	case b.Cancelled:
@@ -184,7 +184,9 @@ func (g *rollback) doStep(ctx context.Context, step string) error {
 			}
 		}
 		if step == BackStage {
-			g.o.Progress.Set(written, max(written, g.Bytes))
+			if g.o.Progress != nil {
+				g.o.Progress.Set(written, max(written, g.Bytes))
+			}
 		}
 		switch {
 		case !working && behind == "":

@@ -20,7 +20,7 @@ const (
 
 // LinkBack returns a switched cluster to the source of its link. It repeats the request r, of which each does a part of the work, and is
 // always safe to call again. After an error, the result has the notes so far. progress may be nil.
-func LinkBack(ctx context.Context, t Target, r LinkRequest, progress *Progress) (*LinkAnswer, error) {
+func LinkBack(ctx context.Context, t Target, r LinkRequest, progress ProgressReporter) (*LinkAnswer, error) {
 	r.Op = "back"
 	result := &LinkAnswer{}
 	var total int64
@@ -46,7 +46,9 @@ func LinkBack(ctx context.Context, t Target, r LinkRequest, progress *Progress) 
 			}
 			if left.Offsets >= 0 {
 				total = max(total, left.Offsets)
-				progress.Set(total-left.Offsets, total)
+				if progress != nil {
+					progress.Set(total-left.Offsets, total)
+				}
 			}
 			if left.Offsets >= 0 && left.Offsets < lowest {
 				lowest = left.Offsets

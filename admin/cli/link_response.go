@@ -11,8 +11,8 @@ import (
 // LinkAnswer is the response to every command about links.
 type LinkAnswer wire.LinkResponse
 
-// WriteTable implements Printable.
-func (a *LinkAnswer) WriteTable(w io.Writer) error {
+// WriteLinkResponse prints the result as text.
+func WriteLinkResponse(w io.Writer, a *LinkAnswer) error {
 	if err := writeTables(w, a.Links, writeLinkStatus); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func writeLinkGroups(w io.Writer, groups []wire.LinkGroup) error {
 	return t.Flush()
 }
 
-func writeLinkStatus(l *wire.LinkStatus, w io.Writer) error {
+func writeLinkStatus(w io.Writer, l *wire.LinkStatus) error {
 	t := NewTableWriter(w, "LINK", "STATE", "MODE", "EPOCH", "PEER", "PARTITIONS", "STALLED", "RECORDS-BEHIND", "SECONDS-BEHIND")
 	t.Row(l.Name, l.State, l.Mode, l.Epoch, strings.Join(l.Settings.From, ","), l.Partitions, l.Stalled, l.RecordsBehind, l.SecondsBehind)
 	if len(l.Details) > 0 {

@@ -20,7 +20,6 @@ import (
 )
 
 const (
-	oauthMechanism  = "OAUTHBEARER"
 	providerTimeout = 15 * time.Second
 	// earlyDiscoveryTimeout applies while the access token is still valid. It is well below the 10 seconds that a broker waits for a token.
 	earlyDiscoveryTimeout = 3 * time.Second
@@ -46,10 +45,14 @@ type OIDC struct {
 	file, profile string // where it was loaded from, and where refreshed tokens are stored
 }
 
-// usesOIDC reports whether the stored login applies. A token or mechanism from flags or the environment overrides it.
-func (s SASL) usesOIDC() bool {
-	return s.OIDC.Issuer != "" && s.usesBearerToken() && s.Password == "" && s.PasswordFile == ""
+// StoredOIDC returns the login that a profile has put into s, or else the zero OIDC.
+func StoredOIDC(s SASL) OIDC {
+	login, _ := s.OIDC.(OIDC)
+	return login
 }
+
+// Profile returns the name of the profile that stores the login.
+func (o OIDC) Profile() string { return o.profile }
 
 func (o OIDC) discover(ctx context.Context) (*http.Client, *openid.Endpoints, error) {
 	trust, err := TLS{CA: o.CA}.Config()
@@ -128,17 +131,17 @@ func (o OIDC) Revoke(ctx context.Context) error {
 	return nil
 }
 
-// auth returns a valid access token. Providers may accept a refresh token only once, so a refresh locks the file and reads it again.
-func (o OIDC) auth(ctx context.Context) (oauth.Auth, error) {
+// Auth returns a valid access token. Providers may accept a refresh token only once, so a refresh locks the file and reads it again.
+func (o OIDC) Auth(ctx context.Context) (oauth.Auth, error) {
 	if time.Now().Before(o.RefreshAt) {
 		return oauth.Auth{Token: o.AccessToken}, nil
 	}
 	var token string
 	err := UpdateProfiles(o.file, func(p *Profiles) (err error) {
 		profile := p.Profiles[o.profile]
-		stored := profile.SASL.OIDC
+		stored := StoredOIDC(profile.SASL)
 		if stored.Issuer != o.Issuer || stored.AccessToken == "" {
-			return loginEndedError("not logged in")
+			return LoginEndedError("not logged in")
 		}
 		if !time.Now().Before(stored.RefreshAt) {
 			stored, err = stored.refresh(context.WithoutCancel(ctx)) // a cancellation could lose the only valid refresh token
@@ -155,16 +158,11 @@ func (o OIDC) auth(ctx context.Context) (oauth.Auth, error) {
 		p.Profiles[o.profile] = profile
 		return nil
 	})
-	if _, ended := errors.AsType[loginEndedError](err); ended {
+	if _, ended := errors.AsType[LoginEndedError](err); ended {
 		err = fmt.Errorf("%w: run streambus login --profile %s", err, o.profile)
 	}
 	return oauth.Auth{Token: token}, err
 }
-
-// loginEndedError means that only a new login helps.
-type loginEndedError string
-
-func (e loginEndedError) Error() string { return string(e) }
 
 // providerError means that the provider has not decided on a refresh. The login may still be valid.
 type providerError struct{ cause error }
@@ -179,7 +177,7 @@ func (providerError) Temporary() bool { return true }
 // refresh returns o unchanged with an error.
 func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 	if o.RefreshToken == "" {
-		return o, loginEndedError("the login has expired: the provider issued no refresh token")
+		return o, LoginEndedError("the login has expired: the provider issued no refresh token")
 	}
 	timeout := providerTimeout
 	if time.Until(o.Expires) > providerTimeout {
@@ -193,7 +191,7 @@ func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 	}
 	token, err := o.config(endpoints).TokenSource(openid.WithClient(ctx, client), &oauth2.Token{RefreshToken: o.RefreshToken}).Token()
 	if openid.IsRejection(err) {
-		return o, loginEndedError("the login has expired: " + openid.Describe(err, o.RefreshToken).Error())
+		return o, LoginEndedError("the login has expired: " + openid.Describe(err, o.RefreshToken).Error())
 	}
 	if err != nil {
 		return o, providerError{openid.Redact(err)}

@@ -69,7 +69,7 @@ func TestOnlyARejectedRefreshEndsTheLogin(t *testing.T) {
 		})
 		login.RefreshToken = "refresh-secret"
 		_, err := login.refresh(t.Context())
-		_, ended := errors.AsType[loginEndedError](err)
+		_, ended := errors.AsType[LoginEndedError](err)
 		if err == nil || ended != c.ends || ended != strings.Contains(err.Error(), "no session") || strings.Contains(err.Error(), login.RefreshToken) {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -95,7 +95,7 @@ func TestValidTokenServesWhileTheProviderIsUnavailable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if auth, err := login.auth(t.Context()); err != nil || auth.Token != "valid" {
+		if auth, err := login.Auth(t.Context()); err != nil || auth.Token != "valid" {
 			t.Fatalf("token %q: %v", auth.Token, err)
 		}
 	}
@@ -110,10 +110,10 @@ func TestWatchEndsACommandOnlyIfItsLoginHasEnded(t *testing.T) {
 		connects []error // one for each rejectionGrace
 		want     string
 	}{
-		{[]error{loginEndedError("not logged in")}, "not logged in"},
+		{[]error{LoginEndedError("not logged in")}, "not logged in"},
 		{[]error{rejected, rejected}, "rejected the token"},
 		{[]error{rejected, nil, rejected}, ""},
-		{[]error{providerError{errors.New("down")}, providerError{errors.New("down")}}, ""},
+		{[]error{errors.New("the provider is down"), errors.New("the provider is down")}, ""},
 	} {
 		testwait.Bubble(t, func(t *testing.T) {
 			ctx, target, finish := watchLogin(t.Context(), Target{SASL: SASL{Mechanism: "OAUTHBEARER", Password: "token"}})

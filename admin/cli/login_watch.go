@@ -57,7 +57,7 @@ func watchLogin(ctx context.Context, t Target) (_ context.Context, _ Target, fin
 func (w *loginWatch) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, ended := errors.AsType[loginEndedError](err)
+	_, ended := errors.AsType[LoginEndedError](err)
 	since, rejectedBefore := w.rejectedSince[broker.NodeID]
 	rejected := errors.Is(err, kerr.SaslAuthenticationFailed)
 	if rejected {
@@ -101,7 +101,7 @@ func (s SASL) rejection(address string, err error) error {
 	}
 	remedy := "the broker's log has the reason"
 	if s.usesOIDC() {
-		remedy += "; for a new token, run streambus login --profile " + s.OIDC.profile
+		remedy += "; for a new token, run streambus login --profile " + s.OIDC.Profile()
 	}
 	return fmt.Errorf("the broker at %s rejected the token (%w): %s; %s", address, err, details, remedy)
 }

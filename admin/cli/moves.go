@@ -23,8 +23,16 @@ type MoveOptions struct {
 	// Rate is the average copy rate in bytes per second; 0: no limit. It only delays the start of the next partition, so a single large
 	// partition is copied unthrottled.
 	Rate     int64
-	Progress func(unit string, total int64) *Progress // nil: none is shown
-	Say      func(text string)                        // receives notices, such as why a move has stalled; may be nil
+	Progress func(totalBytes int64) ProgressReporter // called when the first move starts; may be nil
+	Say      func(text string)                       // receives notices, such as why a move has stalled; may be nil
+}
+
+// ProgressReporter shows how much of a long operation is done.
+type ProgressReporter interface {
+	// Set records how much is done.
+	Set(done, total int64)
+	// Done ends the report.
+	Done()
 }
 
 // DefaultMoves is how many partitions are copied at a time.
@@ -59,8 +67,8 @@ type PartitionMove struct {
 	Result    string  `json:"result"` // planned, not begun, moving, done, or an error
 }
 
-// WriteTable prints one line for each partition.
-func (l MoveList) WriteTable(w io.Writer) error {
+// WriteMoveList prints one line for each partition.
+func WriteMoveList(w io.Writer, l MoveList) error {
 	if len(l) == 0 {
 		_, err := fmt.Fprintln(w, "nothing to move")
 		return err
@@ -91,7 +99,7 @@ type reassigner struct {
 	client   *kgo.Client
 	timeout  time.Duration
 	list     MoveList
-	progress *Progress
+	progress ProgressReporter // may be nil
 	total    int64
 	changed  time.Time // when a move last began, ended or made progress
 	copied   int64     // at that time
@@ -108,7 +116,7 @@ func (m *reassigner) run(ctx context.Context) error {
 		m.total += m.list[i].cost()
 	}
 	if m.o.Progress != nil && len(m.list) > 0 {
-		m.progress = m.o.Progress("B", m.total)
+		m.progress = m.o.Progress(m.total)
 		defer m.progress.Done()
 	}
 	m.changed = time.Now()
@@ -232,7 +240,9 @@ func (m *reassigner) poll(ctx context.Context) error {
 		m.changed = time.Now()
 	}
 	m.copied = copied
-	m.progress.Set(min(copied, m.total), m.total)
+	if m.progress != nil {
+		m.progress.Set(min(copied, m.total), m.total)
+	}
 	if len(inProgress) > 0 && time.Since(m.changed) > moveStallTimeout {
 		m.changed = time.Now()
 		m.reportStalled(topics, inProgress)

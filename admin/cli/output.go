@@ -40,19 +40,37 @@ type Printable interface {
 	WriteTable(w io.Writer) error
 }
 
+// WithTable pairs the result of an operation with the function that prints it as a table.
+func WithTable[T any](result T, write func(io.Writer, T) error) Printable {
+	return tabulated{result, func(w io.Writer) error { return write(w, result) }}
+}
+
+type tabulated struct {
+	result any
+	write  func(io.Writer) error
+}
+
+// WriteTable implements Printable.
+func (t tabulated) WriteTable(w io.Writer) error { return t.write(w) }
+
 // Print writes v in format f to w.
 func Print(w io.Writer, f Format, v Printable) error {
+	var data any = v
+	if t, ok := v.(tabulated); ok {
+		data = t.result
+	}
 	switch f {
 	case JSON:
-		return writeJSON(w, v, "  ")
+		return WriteJSON(w, data, "  ")
 	case YAML:
-		return writeYAML(w, v)
+		return writeYAML(w, data)
 	default:
 		return v.WriteTable(w)
 	}
 }
 
-func writeJSON(w io.Writer, v any, indent string) error {
+// WriteJSON writes v as JSON that is safe to print on a terminal. Without an indent, it is one line.
+func WriteJSON(w io.Writer, v any, indent string) error {
 	enc := json.NewEncoder(jsonEscaper{w})
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", indent)
@@ -62,7 +80,7 @@ func writeJSON(w io.Writer, v any, indent string) error {
 // writeYAML converts v to JSON, which is valid YAML, and then to YAML. So the json tags name the fields of both formats.
 func writeYAML(w io.Writer, v any) error {
 	var buf bytes.Buffer
-	if err := writeJSON(&buf, v, ""); err != nil {
+	if err := WriteJSON(&buf, v, ""); err != nil {
 		return err
 	}
 	var node yaml.Node
@@ -117,12 +135,12 @@ func (t *TableWriter) Row(cells ...any) {
 func (t *TableWriter) Flush() error { return t.tw.Flush() }
 
 // writeTables prints several tables with an empty line between them.
-func writeTables[T any](w io.Writer, list []T, write func(*T, io.Writer) error) error {
+func writeTables[T any](w io.Writer, list []T, write func(io.Writer, *T) error) error {
 	for i := range list {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		if err := write(&list[i], w); err != nil {
+		if err := write(w, &list[i]); err != nil {
 			return err
 		}
 	}

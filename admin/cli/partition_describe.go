@@ -56,8 +56,8 @@ type ReplicaState struct {
 // PartitionList is sorted by topic and partition.
 type PartitionList []PartitionInfo
 
-// WriteTable prints one line for each partition.
-func (l PartitionList) WriteTable(w io.Writer) error {
+// WritePartitionList prints one line for each partition.
+func WritePartitionList(w io.Writer, l PartitionList) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END", "SIZE")
 	for i := range l {
 		p := &l[i]
@@ -77,15 +77,12 @@ func (l PartitionList) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
-// PartitionDetails are partitions printed in full.
-type PartitionDetails PartitionList
-
-// WriteTable prints several lines for each partition.
-func (l PartitionDetails) WriteTable(w io.Writer) error {
-	return writeTables(w, l, (*PartitionInfo).writeDetails)
+// WritePartitionDetails prints several lines for each partition.
+func WritePartitionDetails(w io.Writer, l PartitionList) error {
+	return writeTables(w, l, writePartitionInfo)
 }
 
-func (p *PartitionInfo) writeDetails(w io.Writer) error {
+func writePartitionInfo(w io.Writer, p *PartitionInfo) error {
 	t := NewTableWriter(w)
 	t.Row("partition", fmt.Sprintf("%s:%d", p.Topic, p.Partition))
 	t.Row("leader", orNone(p.Leader))
@@ -111,13 +108,13 @@ func (p *PartitionInfo) writeDetails(w io.Writer) error {
 	t = NewTableWriter(w, "REPLICA", "STATE", "LAG", "WRITTEN", "FLUSHED", "SIZE", "DIRECTORY")
 	for i := range p.States {
 		r := &p.States[i]
-		t.Row(r.Broker, r.state(), orMinus(r.Lag), orMinus(r.Written), orMinus(r.Flushed), sizeCell(w, r.Size), orDash(r.Dir))
+		t.Row(r.Broker, replicaStateCell(r), orMinus(r.Lag), orMinus(r.Written), orMinus(r.Flushed), sizeCell(w, r.Size), orDash(r.Dir))
 	}
 	return t.Flush()
 }
 
-// state describes a replica in words.
-func (r *ReplicaState) state() string {
+// replicaStateCell describes a replica in words.
+func replicaStateCell(r *ReplicaState) string {
 	var words []string
 	for _, w := range []struct {
 		is   bool

@@ -58,8 +58,8 @@ const (
 	noLiveReplica = "would fail: no replica that may lead lives"
 )
 
-// WriteTable prints one line for each partition.
-func (l Elections) WriteTable(w io.Writer) error {
+// WriteElections prints one line for each partition.
+func WriteElections(w io.Writer, l Elections) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "LEADER-BEFORE", "PREFERRED", "NEXT", "RESULT")
 	for _, e := range l {
 		t.Row(e.Topic, e.Partition, orNone(e.Leader), orNone(e.Preferred), orNone(e.Next), e.Result)

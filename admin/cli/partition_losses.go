@@ -31,8 +31,8 @@ type PossibleLoss struct {
 	Dismissed bool      `json:"dismissed"`
 }
 
-// WriteTable prints one line for each partition.
-func (l PossibleLosses) WriteTable(w io.Writer) error {
+// WritePossibleLosses prints one line for each partition.
+func WritePossibleLosses(w io.Writer, l PossibleLosses) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "ELECTED", "FROM-OFFSET", "CAUSE", "STATE")
 	for _, loss := range l {
 		state := "recorded"

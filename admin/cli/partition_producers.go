@@ -25,8 +25,8 @@ type PartitionProducer struct {
 // PartitionProducers are sorted by topic, partition and producer id.
 type PartitionProducers []PartitionProducer
 
-// WriteTable prints one line for each producer.
-func (l PartitionProducers) WriteTable(w io.Writer) error {
+// WritePartitionProducers prints one line for each producer.
+func WritePartitionProducers(w io.Writer, l PartitionProducers) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "PRODUCER", "EPOCH", "LAST-SEQUENCE", "LAST-TIMESTAMP", "COORDINATOR-EPOCH", "TRANSACTION-START")
 	for _, p := range l {
 		t.Row(p.Topic, p.Partition, p.ProducerID, p.ProducerEpoch, p.LastSequence,

@@ -48,7 +48,7 @@ func TestPartitionsAreListedWithOffsetsAndSizes(t *testing.T) {
 	if len(some) != 1 || !errors.Is(err, kerr.UnknownTopicOrPartition) || !strings.Contains(err.Error(), "describe partitions: topic b has no partition 7") {
 		t.Errorf("%+v, %v", some, err)
 	}
-	if got := table(t, PartitionDetails(some)); !strings.HasPrefix(got, "partition           b:1\nleader              0\n") ||
+	if got := table(t, WithTable(some, WritePartitionDetails)); !strings.HasPrefix(got, "partition           b:1\nleader              0\n") ||
 		!strings.Contains(got, "\nlast stable offset  5\nhigh watermark      5\nREPLICA  STATE            LAG  WRITTEN  FLUSHED  SIZE  DIRECTORY\n0        leader, in sync  0    -        -        ") {
 		t.Errorf("got\n%s", got)
 	}
@@ -128,7 +128,7 @@ func TestProducersOfAPartitionAreListed(t *testing.T) {
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.Errorf("the topic that is not there: %v", err)
 	}
-	if got := table(t, list); !strings.HasPrefix(got, "TOPIC  PARTITION  PRODUCER") {
+	if got := table(t, WithTable(list, WritePartitionProducers)); !strings.HasPrefix(got, "TOPIC  PARTITION  PRODUCER") {
 		t.Errorf("got\n%s", got)
 	}
 	if _, err := ListProducers(t.Context(), target, nil); !isUsage(err) {
@@ -147,7 +147,7 @@ func TestTheOldestRecordsAreDeleted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		golden(t, table(t, d), "PARTITION  START-BEFORE  START  END  DELETED\n"+want)
+		golden(t, table(t, WithTable(d, WriteDeletedRecords)), "PARTITION  START-BEFORE  START  END  DELETED\n"+want)
 	}
 	deleteRecords(DeleteRecordsOptions{Offsets: map[int32]int64{0: 5}, DryRun: true}, "0          0             5      10   5\n")
 	deleteRecords(DeleteRecordsOptions{Offsets: map[int32]int64{0: 3}}, "0          0             3      10   3\n")
@@ -190,7 +190,7 @@ func TestTopicsAreAltered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, altered), `
+	golden(t, table(t, WithTable(altered, WriteAlteredTopic)), `
 	changed topic a
 	KEY           CHANGE  VALUE  BEFORE
 	retention.ms  unset   -      1000

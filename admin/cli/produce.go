@@ -17,22 +17,9 @@ import (
 	"github.com/streambus/streambus/admin/internal/delivery"
 )
 
-// ProduceOptions specify the input and how to send it. Start from NewProduceOptions, which has the defaults.
-type ProduceOptions struct {
-	Topic string // empty: each record of the JSON input names its topic
-
-	Input        InputFormat
-	KeySeparator string   // for lines: separates key and value; empty: the whole line is the value
-	KeyRequired  bool     // for lines: one without the separator is an error, not a value without a key
-	Key          string   // key of records that have none; used if HasKey
-	HasKey       bool     // distinguishes an empty Key from none
-	Headers      []string // name=value, added to every record
-	EmptyAsNull  bool     // for lines: an empty key or value is a null (a tombstone)
-	SkipBlank    bool     // for lines: one with only white space is not a record
-	MaxLine      int      // bytes; a longer line is an error
-
-	// Serialize, if not nil, modifies each record that Produce has read. An error ends the input.
-	Serialize func(*kgo.Record) error
+// SendOptions specify how to send records. Start from NewSendOptions, which has the defaults.
+type SendOptions struct {
+	Topic string // empty: each record names its topic
 
 	Partition   int32 // -1: chosen by Partitioner
 	Partitioner string
@@ -46,13 +33,16 @@ type ProduceOptions struct {
 	// MaxRecordBytes, if positive, fails a record whose batch would be larger. Otherwise the topic's max.message.bytes is the limit.
 	MaxRecordBytes int
 
+	// WarnOfCreation makes the target's Diagnosis warn when a record creates its topic.
+	WarnOfCreation bool
+
 	PerRecord func(ProducedRecord) // called once for each record, acknowledged or failed; never concurrently; may be nil
 }
 
-// NewProduceOptions returns the defaults. They are those of Kafka's own producer where it has the same option.
-func NewProduceOptions(topic string) ProduceOptions {
-	return ProduceOptions{
-		Topic: topic, Input: InputLine, MaxLine: 64 << 20,
+// NewSendOptions returns the defaults. They are those of Kafka's own producer where it has the same option.
+func NewSendOptions(topic string) SendOptions {
+	return SendOptions{
+		Topic:     topic,
 		Partition: -1, Partitioner: "kafka", Compression: "none", Acks: "all", Idempotence: true,
 		Linger: 5 * time.Millisecond, Timeout: 2 * time.Minute, BatchBytes: 1000012,
 	}
@@ -92,8 +82,8 @@ type ProducedPartition struct {
 	Last      int64  `json:"lastOffset"`
 }
 
-// WriteTable prints one line.
-func (s *ProduceSummary) WriteTable(w io.Writer) error {
+// WriteProduceSummary prints one line.
+func WriteProduceSummary(w io.Writer, s *ProduceSummary) error {
 	to := ""
 	if s.Topic != "" {
 		to = " to " + s.Topic
@@ -102,28 +92,16 @@ func (s *ProduceSummary) WriteTable(w io.Writer) error {
 	return err
 }
 
-// Produce reads records from in and sends them, until in or ctx ends. Then it waits for the last responses. After ctx has ended, it
-// waits only while records are being acknowledged (see drainTimeout). The summary counts the records that failed. The error is about
-// everything else, such as invalid input, an unreachable cluster, or the end of ctx before that of the input.
-func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*ProduceSummary, error) {
-	if o.Topic == "" && o.Input != InputJSON {
-		return nil, usagef("a topic is required unless the input is JSON")
+// ProduceRecords sends the records that next returns, until it returns io.EOF or ctx ends. Then it waits for the last responses. After ctx
+// has ended, it waits only while records are being acknowledged (see drainTimeout). The summary counts the records that failed. The error
+// is about everything else, such as invalid input, an unreachable cluster, or the end of ctx before that of the input.
+//
+// A shared client of the target has its own settings for how to send, so those of o have no effect then.
+func ProduceRecords(ctx context.Context, t Target, o SendOptions, next func() (*kgo.Record, error)) (_ *ProduceSummary, err error) {
+	var creations *creationWatch
+	if o.WarnOfCreation {
+		creations = newCreationWatch(t)
 	}
-	reader, err := newRecordReader(in, o)
-	if err != nil {
-		return nil, err
-	}
-	reader.diagnosis = t.diagnosis
-	return produceRecords(ctx, t, o, reader.next, newCreationWatch(t))
-}
-
-// ProduceRecords is Produce for records that next returns, until it returns io.EOF. A shared client of the target has its own settings for
-// how to send, so those of o have no effect then.
-func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (*ProduceSummary, error) {
-	return produceRecords(ctx, t, o, next, nil)
-}
-
-func produceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error), creations *creationWatch) (_ *ProduceSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
 	opts, err := producerOptions(o)
@@ -193,7 +171,7 @@ type topicPartition struct {
 
 // production counts the results.
 type production struct {
-	o             ProduceOptions
+	o             SendOptions
 	creations     *creationWatch
 	records       atomic.Int64
 	bytes, failed int64

@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,6 +28,43 @@ const (
 // InputFormats are the values of --format.
 var InputFormats = []string{string(InputLine), string(InputJSON)}
 
+// ProduceOptions specify the input and how to send it. Start from NewProduceOptions, which has the defaults.
+type ProduceOptions struct {
+	SendOptions // without a Topic, each record of the JSON input names its own
+
+	Input        InputFormat
+	KeySeparator string   // for lines: separates key and value; empty: the whole line is the value
+	KeyRequired  bool     // for lines: one without the separator is an error, not a value without a key
+	Key          string   // key of records that have none; used if HasKey
+	HasKey       bool     // distinguishes an empty Key from none
+	Headers      []string // name=value, added to every record
+	EmptyAsNull  bool     // for lines: an empty key or value is a null (a tombstone)
+	SkipBlank    bool     // for lines: one with only white space is not a record
+	MaxLine      int      // bytes; a longer line is an error
+
+	// Serialize, if not nil, modifies each record that Produce has read. An error ends the input.
+	Serialize func(*kgo.Record) error
+}
+
+// NewProduceOptions returns the defaults: each line is a value.
+func NewProduceOptions(topic string) ProduceOptions {
+	return ProduceOptions{SendOptions: NewSendOptions(topic), Input: InputLine, MaxLine: 64 << 20}
+}
+
+// Produce reads records from in and sends them, until in or ctx ends. See ProduceRecords.
+func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*ProduceSummary, error) {
+	if o.Topic == "" && o.Input != InputJSON {
+		return nil, usagef("a topic is required unless the input is JSON")
+	}
+	reader, err := newRecordReader(in, o)
+	if err != nil {
+		return nil, err
+	}
+	reader.warn = t.Warn
+	o.WarnOfCreation = true
+	return ProduceRecords(ctx, t, o.SendOptions, reader.next)
+}
+
 // recordReader converts input to records, one at a time, so that input of any size needs little memory. It is not safe for
 // concurrent use.
 type recordReader struct {
@@ -36,7 +74,7 @@ type recordReader struct {
 	dec     *json.Decoder // nil for lines
 	count   int           // of records or lines read, for errors
 
-	diagnosis *Diagnosis // for warnings; may be nil
+	warn func(problem, text string) // may be nil
 
 	unfinished bool // the input is an export, and its last progress line so far is not its end
 }
@@ -142,8 +180,8 @@ func (r *recordReader) line() ([]byte, error) {
 			return line, nil
 		case errors.Is(err, bufio.ErrBufferFull):
 		case errors.Is(err, io.EOF) && len(line) > 0:
-			if r.count == 1 && r.diagnosis != nil && bytes.ContainsRune(line, '\r') && utf8.Valid(line) {
-				r.diagnosis.warn("line ends", "the input has CR but no LF, and so is one record; add --split-cr for a record per line")
+			if r.count == 1 && r.warn != nil && bytes.ContainsRune(line, '\r') && utf8.Valid(line) {
+				r.warn("line ends", "the input has CR but no LF, and so is one record; add --split-cr for a record per line")
 			}
 			return line, nil
 		default:

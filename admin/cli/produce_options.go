@@ -19,7 +19,7 @@ var (
 // does the same since 3.3 (KIP-794).
 const stickyBytes = 64 << 10
 
-func producerOptions(o ProduceOptions) ([]kgo.Opt, error) {
+func producerOptions(o SendOptions) ([]kgo.Opt, error) {
 	codec, err := compression(o.Compression)
 	if err != nil {
 		return nil, err

@@ -256,7 +256,7 @@ func TestRecordsBeforeInvalidInputAreDelivered(t *testing.T) {
 
 func TestSummaryOfOneRecordIsSingular(t *testing.T) {
 	var table bytes.Buffer
-	if err := Print(&table, Table, &ProduceSummary{Topic: "a", Records: 1, Bytes: 5}); err != nil {
+	if err := Print(&table, Table, WithTable(&ProduceSummary{Topic: "a", Records: 1, Bytes: 5}, WriteProduceSummary)); err != nil {
 		t.Fatal(err)
 	}
 	if got := table.String(); got != "1 record (5 B) in 0.00 s to a, 0 failed\n" {
@@ -268,7 +268,7 @@ func TestSummariesPrintInEveryFormat(t *testing.T) {
 	s := &ProduceSummary{Topic: "a", Records: 2, Bytes: 1500, Partitions: []ProducedPartition{{Partition: 1, Records: 2, First: 5, Last: 6}}}
 	var table, js, y bytes.Buffer
 	for f, w := range map[Format]*bytes.Buffer{Table: &table, JSON: &js, YAML: &y} {
-		if err := Print(w, f, s); err != nil {
+		if err := Print(w, f, WithTable(s, WriteProduceSummary)); err != nil {
 			t.Fatal(err)
 		}
 	}

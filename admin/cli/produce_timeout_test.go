@@ -56,13 +56,13 @@ func TestInterruptAbandonsRejectedRecords(t *testing.T) {
 	t.Parallel()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	if err := produceFailure(ctx, t, rejectingTarget(t, kerr.NotEnoughReplicas, interrupt), time.Hour); err == nil || !strings.Contains(err.Error(), interruptedText) {
+	if err := produceFailure(ctx, t, rejectingTarget(t, kerr.NotEnoughReplicas, interrupt), time.Hour); err == nil || !strings.Contains(err.Error(), "interrupted before the broker acknowledged the record") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestTransactionalProducerOptionsAreValid(t *testing.T) {
-	opts, err := producerOptions(NewProduceOptions("a"))
+	opts, err := producerOptions(NewSendOptions("a"))
 	if err := errors.Join(err, kgo.ValidateOpts(append(opts, kgo.TransactionalID("t"))...)); err != nil {
 		t.Error(err)
 	}

@@ -140,8 +140,8 @@ func (p *Profiles) Save() error {
 func (p *Profiles) encode(w io.Writer) error {
 	logins := storedLogins{map[string]OIDC{}}
 	for name, profile := range p.Profiles {
-		if profile.SASL.OIDC.Issuer != "" {
-			logins.ByProfile[name] = profile.SASL.OIDC
+		if login := StoredOIDC(profile.SASL); login.Issuer != "" {
+			logins.ByProfile[name] = login
 		}
 	}
 	enc := yaml.NewEncoder(w)

@@ -58,7 +58,7 @@ func (p *Profiles) Show(name string) (*ShownProfile, error) {
 		s.TLS = &ShownTLS{CA: t.CA, Cert: t.Cert, Key: t.Key, ServerName: t.ServerName, Insecure: t.Insecure}
 	}
 	if l := profile.SASL; l != (SASL{}) {
-		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile, Kerberos: l.Kerberos, AWS: l.AWS, Issuer: l.OIDC.Issuer}
+		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile, Kerberos: l.Kerberos, AWS: l.AWS, Issuer: StoredOIDC(l).Issuer}
 		if s.SASL.Mechanism == "" {
 			s.SASL.Mechanism = Mechanisms[0]
 		}

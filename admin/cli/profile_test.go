@@ -52,7 +52,7 @@ func TestOlderReleasesReadProfilesAfterLogin(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	login := OIDC{Issuer: "https://127.0.0.1:1", RefreshToken: "token", file: path, profile: "prod"}
 	p := profiles(t, path)
-	p.Profiles["prod"] = Profile{SASL: SASL{Mechanism: oauthMechanism, OIDC: login}}
+	p.Profiles["prod"] = Profile{SASL: SASL{Mechanism: "OAUTHBEARER", OIDC: login}}
 	if err := p.Save(); err != nil {
 		t.Fatal(err)
 	}

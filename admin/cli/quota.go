@@ -79,8 +79,8 @@ type Quotas struct {
 // QuotaList is sorted by user, client id and address.
 type QuotaList []Quotas
 
-// WriteTable prints one line for each quota.
-func (l QuotaList) WriteTable(w io.Writer) error {
+// WriteQuotaList prints one line for each quota.
+func WriteQuotaList(w io.Writer, l QuotaList) error {
 	t := NewTableWriter(w, "USER", "CLIENT-ID", "IP", "QUOTA", "VALUE")
 	for _, q := range l {
 		for _, name := range slices.Sorted(maps.Keys(q.Quotas)) {
@@ -169,8 +169,8 @@ type AlteredQuotas struct {
 	Changes []QuotaChange `json:"changes"`
 }
 
-// WriteTable prints one line for each quota.
-func (a *AlteredQuotas) WriteTable(w io.Writer) error {
+// WriteAlteredQuotas prints one line for each quota.
+func WriteAlteredQuotas(w io.Writer, a *AlteredQuotas) error {
 	if a.DryRun {
 		fmt.Fprintln(w, "would change:")
 	}
@@ -273,7 +273,7 @@ func (a *AlteredQuotas) compare(existing QuotaList, all bool) error {
 		if before, ok := now[c.Name]; ok {
 			c.Before = &before
 		} else if c.Value == nil {
-			return fmt.Errorf("there is no quota %s for %v (set: %s)", c.Name, a.Entity, orDash(strings.Join(slices.Sorted(maps.Keys(now)), ", ")))
+			return fmt.Errorf("there is no quota %s for %v (set: %s)", c.Name, a.Entity, cmp.Or(strings.Join(slices.Sorted(maps.Keys(now)), ", "), "-"))
 		}
 	}
 	return nil

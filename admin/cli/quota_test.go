@@ -24,7 +24,7 @@ func TestQuotasAreSetListedAndRemoved(t *testing.T) {
 	set(QuotaEntity{User: "alice", DefaultClientID: true}, "consumer_byte_rate=1e12")
 	set(QuotaEntity{DefaultUser: true}, "producer_byte_rate=1")
 	set(QuotaEntity{IP: "10.0.0.1"}, "connection_creation_rate=5")
-	golden(t, table(t, set(alice, "producer_byte_rate=2", "consumer_byte_rate=3")), `
+	golden(t, table(t, WithTable(set(alice, "producer_byte_rate=2", "consumer_byte_rate=3"), WriteAlteredQuotas)), `
 	USER   CLIENT-ID  IP  QUOTA               VALUE  BEFORE
 	alice  -          -   producer_byte_rate  2      1048576
 	alice  -          -   consumer_byte_rate  3      -
@@ -33,7 +33,7 @@ func TestQuotasAreSetListedAndRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, list), `
+	golden(t, table(t, WithTable(list, WriteQuotaList)), `
 	USER       CLIENT-ID  IP        QUOTA                     VALUE
 	(default)  -          -         producer_byte_rate        1
 	-          -          10.0.0.1  connection_creation_rate  5
@@ -44,7 +44,7 @@ func TestQuotasAreSetListedAndRemoved(t *testing.T) {
 	`)
 	some, err := ListQuotas(t.Context(), target, QuotaEntity{User: "alice", DefaultClientID: true})
 	var out bytes.Buffer
-	if err := Print(&out, JSON, some); err != nil || !strings.Contains(out.String(), `"client-id": null,`) {
+	if err := Print(&out, JSON, WithTable(some, WriteQuotaList)); err != nil || !strings.Contains(out.String(), `"client-id": null,`) {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 	if err != nil || len(some) != 1 {

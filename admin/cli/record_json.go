@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // jsonRecord is a record as consume -o json writes it and produce --format json reads it. Bytes that are not UTF-8 are written
@@ -212,7 +214,7 @@ func (t *jsonTime) UnmarshalJSON(b []byte) error {
 	if bytes.Equal(b, []byte("null")) {
 		return nil
 	}
-	parsed, err := parseTime(strings.Trim(string(b), `"`), time.Time{})
+	parsed, err := timetext.ParseIn(strings.Trim(string(b), `"`), time.Time{}, time.Local)
 	t.Time = parsed
 	return err
 }

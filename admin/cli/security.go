@@ -88,15 +88,35 @@ type SASL struct {
 	Password     string `yaml:"password,omitempty"`      // or
 	PasswordFile string `yaml:"password-file,omitempty"` // a file that contains only the password; a line end after it is ignored
 
-	Kerberos Kerberos `yaml:"kerberos,omitempty"` // with GSSAPI, where User is the principal
-	AWS      AWS      `yaml:"aws,omitempty"`      // with AWS_MSK_IAM
-	OIDC     OIDC     `yaml:"-"`                  // with OAUTHBEARER, in place of a fixed token; see storedLogins
+	Kerberos Kerberos    `yaml:"kerberos,omitempty"` // with GSSAPI, where User is the principal
+	AWS      AWS         `yaml:"aws,omitempty"`      // with AWS_MSK_IAM
+	OIDC     StoredLogin `yaml:"-"`                  // with OAUTHBEARER, in place of a fixed token; may be nil
+}
+
+const oauthMechanism = "OAUTHBEARER"
+
+// StoredLogin supplies the tokens of an earlier interactive login. Its values must be comparable, because those of SASL are compared.
+type StoredLogin interface {
+	// Auth returns a valid access token. The error wraps a LoginEndedError if only a new login helps.
+	Auth(ctx context.Context) (oauth.Auth, error)
+	// Profile returns the name under which the login is stored.
+	Profile() string
+}
+
+// LoginEndedError means that only a new login helps.
+type LoginEndedError string
+
+func (e LoginEndedError) Error() string { return string(e) }
+
+// usesOIDC reports whether the stored login applies. A token or mechanism from flags or the environment overrides it.
+func (s SASL) usesOIDC() bool {
+	return s.OIDC != nil && s.usesBearerToken() && s.Password == "" && s.PasswordFile == ""
 }
 
 // ReadPassword returns the password, or the token with OAUTHBEARER, from wherever it is.
 func (s SASL) ReadPassword() (string, error) {
 	if s.usesOIDC() {
-		auth, err := s.OIDC.auth(context.Background())
+		auth, err := s.OIDC.Auth(context.Background())
 		return auth.Token, err
 	}
 	password := s.Password
@@ -144,7 +164,7 @@ func (s SASL) login(encrypted bool) (sasl.Mechanism, error) {
 		return nil, err
 	}
 	if s.usesOIDC() {
-		return oauth.Oauth(s.OIDC.auth), nil
+		return oauth.Oauth(s.OIDC.Auth), nil
 	}
 	if mechanism, known := settings.WithPassword(password); known {
 		return mechanism, nil

@@ -27,8 +27,8 @@ type DelegationToken struct {
 // DelegationTokens are sorted by the time when they expire.
 type DelegationTokens []DelegationToken
 
-// WriteTable prints one line for each token.
-func (l DelegationTokens) WriteTable(w io.Writer) error {
+// WriteDelegationTokens prints one line for each token.
+func WriteDelegationTokens(w io.Writer, l DelegationTokens) error {
 	secret := slices.ContainsFunc(l, func(t DelegationToken) bool { return t.HMAC != "" })
 	columns := []string{"TOKEN", "OWNER", "REQUESTER", "RENEWERS", "ISSUED", "EXPIRES", "LATEST"}
 	if secret {

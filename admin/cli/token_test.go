@@ -114,7 +114,7 @@ func TestTokensAreCreatedRenewedAndExpired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, created), `
+	golden(t, table(t, WithTable(created, WriteDelegationTokens)), `
 	TOKEN        OWNER       REQUESTER   RENEWERS             ISSUED                EXPIRES               LATEST                HMAC
 	token-alice  User:alice  User:alice  User:bob,User:carol  2023-11-14T22:13:20Z  2023-11-14T23:13:20Z  2023-11-14T23:13:20Z  `+base64.StdEncoding.EncodeToString([]byte("secret of alice"))+`
 	`)
@@ -125,7 +125,7 @@ func TestTokensAreCreatedRenewedAndExpired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, list), `
+	golden(t, table(t, WithTable(list, WriteDelegationTokens)), `
 	TOKEN       OWNER      REQUESTER   RENEWERS  ISSUED                EXPIRES               LATEST
 	token-dave  User:dave  User:alice  -         2023-11-14T22:13:20Z  2023-11-15T22:13:20Z  2023-11-21T22:13:20Z
 	`)

@@ -54,13 +54,13 @@ type AlteredTopicAndReplicas struct {
 	firstReplicas []int32 // of partition 0, before the change
 }
 
-// WriteTable prints a sentence, and one line for each change.
-func (a *AlteredTopic) WriteTable(w io.Writer) error {
-	return (&AlteredTopicAndReplicas{AlteredTopic: *a}).WriteTable(w)
+// WriteAlteredTopic prints a sentence, and one line for each change.
+func WriteAlteredTopic(w io.Writer, a *AlteredTopic) error {
+	return WriteAlteredTopicAndReplicas(w, &AlteredTopicAndReplicas{AlteredTopic: *a})
 }
 
-// WriteTable prints a sentence, one line for each change, and the reassignments.
-func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
+// WriteAlteredTopicAndReplicas prints a sentence, one line for each change, and the reassignments.
+func WriteAlteredTopicAndReplicas(w io.Writer, a *AlteredTopicAndReplicas) error {
 	verb := "changed"
 	if a.DryRun {
 		verb = "would change:"
@@ -74,13 +74,13 @@ func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
 		t.Row("replication factor", "set", a.ReplicationFactor, a.ReplicationFactorBefore)
 	}
 	for _, c := range a.Configs {
-		t.Row(c.cells()...)
+		t.Row(configChangeCells(c)...)
 	}
 	if err := t.Flush(); err != nil || len(a.Moves) == 0 {
 		return err
 	}
 	fmt.Fprintln(w)
-	return a.Moves.WriteTable(w)
+	return WriteMoveList(w, a.Moves)
 }
 
 // AlterTopic adds partitions and changes properties. It copies no replicas, so it returns quickly. If only the partitions were added, it

@@ -34,8 +34,8 @@ type CreatedTopic struct {
 	Warning           string `json:"warning,omitempty"` // names the configs that have no effect
 }
 
-// WriteTable prints one sentence.
-func (c *CreatedTopic) WriteTable(w io.Writer) error {
+// WriteCreatedTopic prints one sentence.
+func WriteCreatedTopic(w io.Writer, c *CreatedTopic) error {
 	var err error
 	switch {
 	case c.Existed:

@@ -22,8 +22,8 @@ type DeletedTopics struct {
 	Missing []string `json:"missing,omitempty"` // only with IfExists
 }
 
-// WriteTable prints one line for each topic.
-func (d *DeletedTopics) WriteTable(w io.Writer) error {
+// WriteDeletedTopics prints one line for each topic.
+func WriteDeletedTopics(w io.Writer, d *DeletedTopics) error {
 	for _, name := range d.Deleted {
 		if _, err := fmt.Fprintf(w, "deleted topic %s\n", name); err != nil {
 			return err

@@ -74,8 +74,8 @@ type DeletedPartition struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// WriteTable prints one line for each partition.
-func (d *DeletedRecords) WriteTable(w io.Writer) error {
+// WriteDeletedRecords prints one line for each partition.
+func WriteDeletedRecords(w io.Writer, d *DeletedRecords) error {
 	t := NewTableWriter(w, "PARTITION", "START-BEFORE", "START", "END", "DELETED")
 	for _, p := range d.Partitions {
 		cells := []any{p.Partition, p.Before, p.Start, p.End, p.Deleted}

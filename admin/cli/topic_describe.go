@@ -45,12 +45,12 @@ type PartitionDescription struct {
 // TopicDescriptions are in the order of the request, or sorted by name.
 type TopicDescriptions []TopicDescription
 
-// WriteTable prints a line about each topic and a table of its partitions.
-func (l TopicDescriptions) WriteTable(w io.Writer) error {
-	return writeTables(w, l, (*TopicDescription).writeTable)
+// WriteTopicDescriptions prints a line about each topic and a table of its partitions.
+func WriteTopicDescriptions(w io.Writer, l TopicDescriptions) error {
+	return writeTables(w, l, writeTopicDescription)
 }
 
-func (d *TopicDescription) writeTable(w io.Writer) error {
+func writeTopicDescription(w io.Writer, d *TopicDescription) error {
 	fmt.Fprintf(w, "topic %s", d.Name)
 	if d.ID != "" {
 		fmt.Fprintf(w, "  id %s", d.ID)
@@ -73,18 +73,18 @@ func (d *TopicDescription) writeTable(w io.Writer) error {
 	}
 	t := NewTableWriter(w, header...)
 	for _, p := range d.Partitions {
-		t.Row(p.cells(d.delayed())...)
+		t.Row(partitionCells(&p, d.delayed())...)
 	}
 	return t.Flush()
 }
 
-func (p *PartitionDescription) cells(delayed bool) []any {
+func partitionCells(p *PartitionDescription, delayed bool) []any {
 	cells := []any{
 		p.Partition, orNone(p.Leader), orNone(p.LeaderEpoch), joinInts(p.Replicas), joinInts(p.ISR),
 		offsetCell(p.Start), offsetCell(p.End),
 	}
 	if delayed {
-		cells = append(cells, p.Waiting.cells()...)
+		cells = append(cells, waitingCells(p.Waiting)...)
 	}
 	if p.Error != "" {
 		cells = append(cells, p.Error)

@@ -38,8 +38,8 @@ type TopicSummary struct {
 // TopicList is sorted by name.
 type TopicList []TopicSummary
 
-// WriteTable prints one line for each topic.
-func (l TopicList) WriteTable(w io.Writer) error {
+// WriteTopicList prints one line for each topic.
+func WriteTopicList(w io.Writer, l TopicList) error {
 	t := NewTableWriter(w, "NAME", "PARTITIONS", "REPLICATION", "SIZE", "RETENTION", "POLICY")
 	for _, s := range l {
 		t.Row(s.Name, s.Partitions, s.ReplicationFactor, sizeCell(w, s.SizeBytes), retentionCell(w, s.RetentionMs), orDash(s.CleanupPolicy))

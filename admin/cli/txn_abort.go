@@ -26,8 +26,8 @@ type AbortedTransaction struct {
 	ProducerEpoch int16  `json:"producerEpoch"`
 }
 
-// WriteTable prints one sentence.
-func (a *AbortedTransaction) WriteTable(w io.Writer) error {
+// WriteAbortedTransaction prints one sentence.
+func WriteAbortedTransaction(w io.Writer, a *AbortedTransaction) error {
 	_, err := fmt.Fprintf(w, "aborted the transaction of producer %d in %s:%d\n", a.ProducerID, EscapeControl(a.Topic), a.Partition)
 	return err
 }

@@ -37,8 +37,8 @@ type TransactionTopic struct {
 // TransactionDescriptions are in the order of the request.
 type TransactionDescriptions []TransactionDescription
 
-// WriteTable prints one line for each transactional id.
-func (l TransactionDescriptions) WriteTable(w io.Writer) error {
+// WriteTransactionDescriptions prints one line for each transactional id.
+func WriteTransactionDescriptions(w io.Writer, l TransactionDescriptions) error {
 	t := NewTableWriter(w, "TRANSACTIONAL-ID", "STATE", "COORDINATOR", "PRODUCER", "EPOCH", "TIMEOUT", "START", "DURATION", "PARTITIONS")
 	for i := range l {
 		d := &l[i]

@@ -31,8 +31,8 @@ type HangingTransaction struct {
 // HangingTransactions are sorted by topic, partition and producer id.
 type HangingTransactions []HangingTransaction
 
-// WriteTable prints one line for each transaction.
-func (l HangingTransactions) WriteTable(w io.Writer) error {
+// WriteHangingTransactions prints one line for each transaction.
+func WriteHangingTransactions(w io.Writer, l HangingTransactions) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "START-OFFSET", "PRODUCER", "EPOCH", "COORDINATOR-EPOCH", "LAST-TIMESTAMP", "DURATION", "TRANSACTIONAL-ID")
 	for _, h := range l {
 		t.Row(h.Topic, h.Partition, orMinus(h.TxnStart), h.ProducerID, h.ProducerEpoch, h.CoordinatorEpoch, timeCell(&h.LastTimestamp),

@@ -40,8 +40,8 @@ type TransactionSummary struct {
 // TransactionList is sorted by transactional id.
 type TransactionList []TransactionSummary
 
-// WriteTable prints one line for each transactional id.
-func (l TransactionList) WriteTable(w io.Writer) error {
+// WriteTransactionList prints one line for each transactional id.
+func WriteTransactionList(w io.Writer, l TransactionList) error {
 	t := NewTableWriter(w, "TRANSACTIONAL-ID", "STATE", "PRODUCER", "COORDINATOR")
 	for _, s := range l {
 		t.Row(s.TransactionalID, s.State, s.ProducerID, s.Coordinator)

@@ -22,8 +22,8 @@ type TerminatedTransaction struct {
 // TerminatedTransactions are in the order of the request.
 type TerminatedTransactions []TerminatedTransaction
 
-// WriteTable prints one sentence for each transactional id.
-func (l TerminatedTransactions) WriteTable(w io.Writer) error {
+// WriteTerminatedTransactions prints one sentence for each transactional id.
+func WriteTerminatedTransactions(w io.Writer, l TerminatedTransactions) error {
 	for _, x := range l {
 		what := "had no open transaction"
 		if x.Before == "Ongoing" {

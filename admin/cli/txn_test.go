@@ -59,10 +59,10 @@ func TestTransactionsAreListedAndDescribed(t *testing.T) {
 	if !errors.Is(err, kerr.TransactionalIDNotFound) || !strings.Contains(err.Error(), "describe transaction nope") {
 		t.Errorf("the one that is not there: %v", err)
 	}
-	if len(list) != 1 || list[0].Start == nil || *list[0].DurationMs < 0 || !list[0].has("orders", 0) || list[0].has("orders", 1) {
+	if len(list) != 1 || list[0].Start == nil || *list[0].DurationMs < 0 || fmt.Sprint(list[0].Topics) != "[{orders [0]}]" {
 		t.Errorf("got %+v", list)
 	}
-	if got := table(t, list); !strings.HasPrefix(got, "TRANSACTIONAL-ID  STATE ") || !strings.Contains(got, " orders:0\n") {
+	if got := table(t, WithTable(list, WriteTransactionDescriptions)); !strings.HasPrefix(got, "TRANSACTIONAL-ID  STATE ") || !strings.Contains(got, " orders:0\n") {
 		t.Errorf("got\n%s", got)
 	}
 	if _, err := DescribeTransactions(t.Context(), target, nil); !isUsage(err) {
@@ -128,7 +128,7 @@ func TestTransactionsWithoutCoordinatorHang(t *testing.T) {
 	if err != nil || len(list) != 1 || list[0].ProducerID != id || *list[0].TxnStart != 7 || list[0].DurationMs < 3_600_000 {
 		t.Fatalf("got %+v, %v", list, err)
 	}
-	if got := table(t, list); !strings.Contains(got, "\norders  0          7 ") {
+	if got := table(t, WithTable(list, WriteHangingTransactions)); !strings.Contains(got, "\norders  0          7 ") {
 		t.Errorf("got\n%s", got)
 	}
 	for name, none := range map[string]FindHangingOptions{
@@ -167,7 +167,7 @@ func TestATransactionIsAbortedByItsFirstOffset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, aborted), fmt.Sprintf("aborted the transaction of producer %d in orders:0\n", id))
+	golden(t, table(t, WithTable(aborted, WriteAbortedTransaction)), fmt.Sprintf("aborted the transaction of producer %d in orders:0\n", id))
 	o.StartOffset = 8
 	if _, err := AbortTransaction(t.Context(), target, o); err == nil || err.Error() != "no open transaction in orders:0 starts at offset 8" {
 		t.Errorf("no such transaction: %v", err)
@@ -198,11 +198,11 @@ func TestTerminateAbortsTransactionAndFencesProducer(t *testing.T) {
 	if !errors.Is(err, kerr.TransactionalIDNotFound) || !strings.Contains(err.Error(), "terminate transaction nope") || len(list) != 1 {
 		t.Fatalf("got %+v, %v", list, err)
 	}
-	golden(t, table(t, list), fmt.Sprintf("dead: aborted its transaction, and fenced producer %d\n", list[0].ProducerID))
+	golden(t, table(t, WithTable(list, WriteTerminatedTransactions)), fmt.Sprintf("dead: aborted its transaction, and fenced producer %d\n", list[0].ProducerID))
 	if producer.EndTransaction(t.Context(), kgo.TryCommit) == nil {
 		t.Error("its producer still committed it")
 	}
-	if list, err = TerminateTransactions(t.Context(), target, []string{"dead"}); err != nil || !strings.Contains(table(t, list), "had no open transaction") {
+	if list, err = TerminateTransactions(t.Context(), target, []string{"dead"}); err != nil || !strings.Contains(table(t, WithTable(list, WriteTerminatedTransactions)), "had no open transaction") {
 		t.Errorf("once more: %+v, %v", list, err)
 	}
 	if _, err := TerminateTransactions(t.Context(), target, nil); !isUsage(err) {

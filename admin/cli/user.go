@@ -41,8 +41,8 @@ type Credential struct {
 // CredentialList is sorted by user and mechanism.
 type CredentialList []Credential
 
-// WriteTable prints one line for each mechanism of each user.
-func (l CredentialList) WriteTable(w io.Writer) error {
+// WriteCredentialList prints one line for each mechanism of each user.
+func WriteCredentialList(w io.Writer, l CredentialList) error {
 	changes := slices.ContainsFunc(l, func(c Credential) bool { return c.Change != "" })
 	columns := []string{"USER", "MECHANISM", "ITERATIONS"}
 	if changes {

@@ -27,7 +27,7 @@ func TestUsersAreAddedAndLogInUntilTheyAreRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, table(t, added), `
+	golden(t, table(t, WithTable(added, WriteCredentialList)), `
 	USER   MECHANISM      ITERATIONS  CHANGE
 	alice  SCRAM-SHA-256  4096        added
 	alice  SCRAM-SHA-512  4096        added
@@ -61,7 +61,7 @@ func TestUsersAreAddedAndLogInUntilTheyAreRemoved(t *testing.T) {
 	if !errors.Is(err, kerr.ResourceNotFound) || !strings.HasPrefix(err.Error(), "user bob: ") {
 		t.Errorf("a user who isn't there: %v", err)
 	}
-	golden(t, table(t, list), `
+	golden(t, table(t, WithTable(list, WriteCredentialList)), `
 	USER   MECHANISM      ITERATIONS
 	alice  SCRAM-SHA-256  4096
 	alice  SCRAM-SHA-512  8192

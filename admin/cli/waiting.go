@@ -19,7 +19,7 @@ type WaitingRecords struct {
 	AtLimit bool   `json:"atLimit,omitempty"` // so many records are in backoff that the partition delivers no new ones
 }
 
-func (w *WaitingRecords) cells() []any {
+func waitingCells(w *WaitingRecords) []any {
 	if w == nil {
 		return []any{"?", "?"}
 	}
@@ -89,7 +89,7 @@ func includeWaiting(ctx context.Context, client *kgo.Client, ends map[topicParti
 }
 
 // allowWaitingStart moves the end of a delayed partition up to an explicit start among its waiting records, as a fetch from there reports it.
-func allowWaitingStart(ctx context.Context, client *kgo.Client, o ConsumeOptions, ends map[int32]kadm.ListedOffset) {
+func allowWaitingStart(ctx context.Context, client *kgo.Client, o ReadOptions, ends map[int32]kadm.ListedOffset) {
 	past := map[topicPartition]kadm.ListedOffset{}
 	for p, end := range ends {
 		start := o.Ranges[p].Start

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"slices"
@@ -17,7 +18,6 @@ const (
 	defaultWaitingPage = 100
 	maxWaitingPage     = 1000
 	maxPreviewBytes    = 1024 // of a key or value in a page
-	maxCellBytes       = 60   // of a key or value in a table
 )
 
 // WaitingOptions select a page of waiting records.
@@ -39,18 +39,18 @@ type WaitingPage struct {
 
 // WaitingRecord has the first 1,024 bytes of a record's key and value. The sizes are those of the whole.
 type WaitingRecord struct {
-	Topic         string   `json:"topic"`
-	Partition     int32    `json:"partition"`
-	Offset        int64    `json:"offset"`
-	Due           string   `json:"due"`                  // RFC 3339
-	Deliveries    *int32   `json:"deliveries,omitempty"` // so far, of a record in backoff
-	Key           *string  `json:"key,omitempty"`
-	KeyEncoding   Encoding `json:"keyEncoding,omitempty"`
-	KeySize       *int32   `json:"keySize,omitempty"`
-	Value         *string  `json:"value,omitempty"`
-	ValueEncoding Encoding `json:"valueEncoding,omitempty"`
-	ValueSize     *int32   `json:"valueSize,omitempty"`
-	Unread        bool     `json:"unread,omitempty"` // the key and value are unknown: the record is deleted, or could not be read
+	Topic         string  `json:"topic"`
+	Partition     int32   `json:"partition"`
+	Offset        int64   `json:"offset"`
+	Due           string  `json:"due"`                  // RFC 3339
+	Deliveries    *int32  `json:"deliveries,omitempty"` // so far, of a record in backoff
+	Key           *string `json:"key,omitempty"`
+	KeyEncoding   string  `json:"keyEncoding,omitempty"`
+	KeySize       *int32  `json:"keySize,omitempty"`
+	Value         *string `json:"value,omitempty"`
+	ValueEncoding string  `json:"valueEncoding,omitempty"`
+	ValueSize     *int32  `json:"valueSize,omitempty"`
+	Unread        bool    `json:"unread,omitempty"` // the key and value are unknown: the record is deleted, or could not be read
 }
 
 // recordPosition identifies a record.
@@ -119,12 +119,15 @@ func (w *WaitingRecord) setContent(r kafkaproto.Record) {
 	w.Value, w.ValueEncoding, w.ValueSize = previewOf(r.Value)
 }
 
-func previewOf(b []byte) (*string, Encoding, *int32) {
+func previewOf(b []byte) (*string, string, *int32) {
 	if b == nil {
 		return nil, "", nil
 	}
-	text, encoding := String.text(truncateText(b, maxPreviewBytes))
-	return (*string)(text), encoding, new(int32(len(b)))
+	preview := truncateText(b, maxPreviewBytes)
+	if utf8.Valid(preview) {
+		return new(string(preview)), "", new(int32(len(b)))
+	}
+	return new(base64.StdEncoding.EncodeToString(preview)), "base64", new(int32(len(b)))
 }
 
 // truncateText returns up to limit bytes, without splitting a UTF-8 character.
@@ -139,8 +142,8 @@ func truncateText(b []byte, limit int) []byte {
 	return b[:end]
 }
 
-// WriteTable prints one line for each record, and how to get the next page.
-func (page *WaitingPage) WriteTable(w io.Writer) error {
+// WriteWaitingPage prints one line for each record, and how to get the next page.
+func WriteWaitingPage(w io.Writer, page *WaitingPage) error {
 	if page.Note != "" {
 		_, err := fmt.Fprintln(w, EscapeControl(page.Note))
 		return err
@@ -155,7 +158,7 @@ func (page *WaitingPage) WriteTable(w io.Writer) error {
 		if r.Deliveries != nil {
 			cells = append(cells, *r.Deliveries)
 		}
-		t.Row(append(cells, r.cell(r.Key, r.KeyEncoding), r.cell(r.Value, r.ValueEncoding))...)
+		t.Row(append(cells, waitingRecordCell(&r, r.Key, r.KeyEncoding), waitingRecordCell(&r, r.Value, r.ValueEncoding))...)
 	}
 	if err := t.Flush(); err != nil || !page.full() {
 		return err
@@ -164,20 +167,23 @@ func (page *WaitingPage) WriteTable(w io.Writer) error {
 	return err
 }
 
-func (w *WaitingRecord) cell(preview *string, encoding Encoding) string {
+func waitingRecordCell(w *WaitingRecord, preview *string, encoding string) string {
 	if w.Unread {
 		return "?"
 	}
 	return previewCell(preview, encoding)
 }
 
-func previewCell(preview *string, encoding Encoding) string {
+// maxCellBytes limits a key or value in a table.
+const maxCellBytes = 60
+
+func previewCell(preview *string, encoding string) string {
 	if preview == nil {
 		return "-"
 	}
 	text := *preview
 	if encoding != "" {
-		text = string(encoding) + ":" + text
+		text = encoding + ":" + text
 	}
 	if len(text) > maxCellBytes {
 		return string(truncateText([]byte(text), maxCellBytes)) + "..."

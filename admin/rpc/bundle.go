@@ -89,24 +89,24 @@ func (b bundleService) localFiles(ctx context.Context, req *v1.CollectBundleRequ
 // clusterFiles returns the CLI's descriptions of the whole cluster, limited by the caller's permissions.
 func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 	t := target(ctx)
-	configs := func(kind string) func() (cli.Printable, error) {
-		return func() (cli.Printable, error) {
+	configs := func(kind string) func() (any, error) {
+		return func() (any, error) {
 			return cli.DescribeConfigs(ctx, t, cli.DescribeConfigsOptions{Kind: kind})
 		}
 	}
 	for _, c := range []struct {
 		name string
-		read func() (cli.Printable, error)
+		read func() (any, error)
 	}{
-		{"cluster", func() (cli.Printable, error) {
+		{"cluster", func() (any, error) {
 			return cli.DescribeCluster(ctx, t, cli.DescribeClusterOptions{Partitions: true})
 		}},
-		{"features", func() (cli.Printable, error) { return cli.DescribeFeatures(ctx, t) }},
-		{"topics", func() (cli.Printable, error) {
+		{"features", func() (any, error) { return cli.DescribeFeatures(ctx, t) }},
+		{"topics", func() (any, error) {
 			return cli.ListTopics(ctx, t, cli.ListTopicsOptions{Internal: true})
 		}},
-		{"groups", func() (cli.Printable, error) { return cli.ListGroups(ctx, t, cli.ListGroupsOptions{}) }},
-		{"transactions", func() (cli.Printable, error) {
+		{"groups", func() (any, error) { return cli.ListGroups(ctx, t, cli.ListGroupsOptions{}) }},
+		{"transactions", func() (any, error) {
 			return cli.ListTransactions(ctx, t, cli.ListTransactionsOptions{})
 		}},
 		{"configs-brokers", configs("broker")}, {"configs-topics", configs("topic")}, {"configs-groups", configs("group")},
@@ -117,7 +117,7 @@ func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 			continue
 		}
 		var text bytes.Buffer
-		if err := cli.Print(&text, cli.JSON, found); err != nil {
+		if err := cli.WriteJSON(&text, found, "  "); err != nil {
 			errs = append(errs, err)
 			continue
 		}

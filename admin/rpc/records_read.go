@@ -64,7 +64,7 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	if req.Count < 0 {
 		return invalid("count %d is negative", req.Count)
 	}
-	o := cli.NewConsumeOptions(req.Topic)
+	o := cli.NewReadOptions(req.Topic)
 	o.Partitions, o.UntilEnd, o.ReadCommitted = selection[0].Partitions, !req.Follow, req.ReadCommitted
 	r := &readStream{ctx: ctx, out: out, filter: filter, maxMatches: req.Count, lastProgress: time.Now()}
 	if err := r.setRange(req, &o); err != nil {
@@ -109,7 +109,7 @@ func (r *readStream) begin(req *v1.ReadRequest, wanted, ranges map[int32]cli.Off
 	}
 }
 
-func (r *readStream) run(req *v1.ReadRequest, o cli.ConsumeOptions) error {
+func (r *readStream) run(req *v1.ReadRequest, o cli.ReadOptions) error {
 	ctx := r.ctx
 	o.Began = func(ranges map[int32]cli.OffsetRange) { r.begin(req, o.Ranges, ranges) }
 	if req.Progress && req.Cursor == "" {
@@ -138,7 +138,7 @@ func (r *readStream) run(req *v1.ReadRequest, o cli.ConsumeOptions) error {
 }
 
 // setRange sets the requested offsets in o. The stream compares timestamps itself, so that its progress includes the records that it omits.
-func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ConsumeOptions) error {
+func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ReadOptions) error {
 	switch {
 	case len(req.Ranges) > 0 && (len(req.Partitions) > 0 || req.From != "" || req.Until != ""):
 		return invalid("ranges: cannot be combined with partitions, from or until")

@@ -26,7 +26,7 @@ func identifyTopic(ctx context.Context, name string) (checksum uint32, partition
 }
 
 // resume replaces the start and end in o with those of the request's cursor. It reports whether nothing remains.
-func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions, partitions int32) (finished bool, err error) {
+func (r *readStream) resume(req *v1.ReadRequest, o *cli.ReadOptions, partitions int32) (finished bool, err error) {
 	cursor, err := readcursor.Parse(req.Cursor)
 	if err != nil {
 		return false, invalid("cursor: %v", err)
@@ -60,7 +60,7 @@ func (r *readStream) resume(req *v1.ReadRequest, o *cli.ConsumeOptions, partitio
 }
 
 // resumeFollowing sets the start of each followed partition. One that the cursor lacks is new, and starts at 0.
-func resumeFollowing(cursor *readcursor.Cursor, o *cli.ConsumeOptions, partitions int32) {
+func resumeFollowing(cursor *readcursor.Cursor, o *cli.ReadOptions, partitions int32) {
 	all := !cursor.Fixed && len(o.Partitions)+len(o.Ranges) == 0
 	o.Ranges = nil
 	o.Positions = map[int32]int64{}

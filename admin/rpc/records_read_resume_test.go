@@ -22,7 +22,7 @@ func TestShorterLogMakesOnlyAResumedReadIncomplete(t *testing.T) {
 
 func TestCursorAheadOfTheMetadataIsRetriable(t *testing.T) {
 	cursor := readcursor.Cursor{Ranges: map[int32]cli.OffsetRange{1: {Start: 5, End: cli.NoEnd}}}
-	_, err := new(readStream).resume(&v1.ReadRequest{Follow: true, Cursor: cursor.String()}, &cli.ConsumeOptions{}, 1)
+	_, err := new(readStream).resume(&v1.ReadRequest{Follow: true, Cursor: cursor.String()}, &cli.ReadOptions{}, 1)
 	if err == nil || Error(err).Code() != connect.CodeUnavailable {
 		t.Errorf("got %v", err)
 	}

@@ -80,7 +80,7 @@ func newACLList(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		return list, nil
+		return cli.WithTable(list, cli.WriteACLList), nil
 	})
 }
 
@@ -103,7 +103,7 @@ hosts. Adding an existing ACL is not an error.`,
 		if len(changes) == 0 && err != nil {
 			return nil, err
 		}
-		return changes, err
+		return cli.WithTable(changes, cli.WriteACLChanges), err
 	})
 }
 
@@ -126,7 +126,7 @@ func newACLRemove(a *app) *cobra.Command {
 		patternGiven(c, &o.Selection)
 		if !yes {
 			o.Confirm = func(list cli.ACLList) error {
-				if err := list.WriteTable(a.err); err != nil {
+				if err := cli.WriteACLList(a.err, list); err != nil {
 					return err
 				}
 				return confirm(ctx, a.stdio, fmt.Sprintf("Remove these %d ACLs?", len(list)))
@@ -137,6 +137,6 @@ func newACLRemove(a *app) *cobra.Command {
 		if len(changes) == 0 && err != nil {
 			return nil, err
 		}
-		return changes, err
+		return cli.WithTable(changes, cli.WriteACLChanges), err
 	})
 }

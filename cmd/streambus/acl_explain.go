@@ -57,6 +57,6 @@ It needs DESCRIBE on the cluster. The exit code is 0 for both decisions.`,
 		if err != nil {
 			return nil, err
 		}
-		return explanation, nil
+		return cli.WithTable(explanation, cli.WriteACLExplanation), nil
 	}
 }

@@ -47,7 +47,11 @@ The exit code is 1 if the list is incomplete, for example because a broker is do
 	c.Flags().BoolVar(&o.ByPrincipal, "by-principal", false, "add up the clients of each principal")
 	c.Flags().IntVar(&o.Limit, "limit", 0, "show only the first clients; 0: all")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		return cli.ListClients(ctx, a.target(), o)
+		result, err := cli.ListClients(ctx, a.target(), o)
+		if result == nil {
+			return nil, err
+		}
+		return cli.WithTable(result, cli.WriteClientList), err
 	})
 }
 
@@ -63,7 +67,11 @@ func newClientDescribe(a *app) *cobra.Command {
 	}
 	clientFilters(a, c, &o)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		return cli.DescribeClients(ctx, a.target(), args[0], o)
+		result, err := cli.DescribeClients(ctx, a.target(), args[0], o)
+		if result == nil {
+			return nil, err
+		}
+		return cli.WithTable(result, cli.WriteClientDetails), err
 	})
 }
 

@@ -55,6 +55,6 @@ If a request fails, the partial result is printed and the exit code is 1.`,
 			return nil, err
 		}
 		described.AddDetails(ctx, a.target())
-		return described, err
+		return cli.WithTable(described, cli.WriteClusterDescription), err
 	})
 }

@@ -43,7 +43,7 @@ Groups with a warning are listed, but count only with --groups.`,
 		if err != nil {
 			return verdict{}, err
 		}
-		return verdict{report, report.Findings, report.Healthy}, nil
+		return verdict{cli.WithTable(report, cli.WriteHealthReport), report.Findings, report.Healthy}, nil
 	})
 }
 
@@ -72,7 +72,7 @@ In a rolling restart, run it with --wait before and after restarting each node.`
 		if err != nil {
 			return verdict{}, err
 		}
-		return verdict{result, result.Findings, result.Ready}, nil
+		return verdict{cli.WithTable(result, cli.WriteRestartCheck), result.Findings, result.Ready}, nil
 	})
 }
 

@@ -21,5 +21,11 @@ It needs ALTER on the cluster. The exit code is 1 unless every node has fetched 
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	return c, func(ctx context.Context, _ []string) (cli.Printable, error) { return cli.RefreshKeys(ctx, target()) }
+	return c, func(ctx context.Context, _ []string) (cli.Printable, error) {
+		result, err := cli.RefreshKeys(ctx, target())
+		if result == nil {
+			return nil, err
+		}
+		return cli.WithTable(result, cli.WriteRefreshedKeys), err
+	}
 }

@@ -55,6 +55,6 @@ func (a *app) changeNode(c *cobra.Command, change func(context.Context, cli.Targ
 		if changed == nil {
 			return nil, err
 		}
-		return changed, err
+		return cli.WithTable(changed, cli.WriteNodeChange), err
 	})
 }

@@ -48,7 +48,7 @@ timeline with all its tiered records, including those whose deletion the other c
 			if err != nil {
 				return nil, err
 			}
-			return forked, nil
+			return cli.WithTable(forked, cli.WriteForkedTimeline), nil
 		}))
 	}
 	group(c)

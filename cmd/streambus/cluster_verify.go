@@ -37,6 +37,6 @@ The exit code is 1 if replicas differ, or if a replica or topic could not be che
 		if report == nil {
 			return nil, err
 		}
-		return report, err
+		return cli.WithTable(report, cli.WriteReplicaReport), err
 	}
 }

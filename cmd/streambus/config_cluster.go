@@ -36,7 +36,7 @@ group. Without a NAME, all resources of that kind are shown. --default selects t
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteConfigDescriptions), err
 	})
 }
 
@@ -87,7 +87,7 @@ func configChange(a *app, c *cobra.Command, op cli.ConfigOp) *cobra.Command {
 		if altered.Warning != "" {
 			a.say("warning: " + altered.Warning)
 		}
-		return altered, nil
+		return cli.WithTable(altered, cli.WriteAlteredConfigs), nil
 	})
 }
 
@@ -157,7 +157,7 @@ func newConfigDiff(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		return diff, nil
+		return cli.WithTable(diff, cli.WriteConfigDiff), nil
 	})
 }
 

@@ -118,7 +118,9 @@ func newConsume(a *app) *cobra.Command {
 			if flags.share {
 				consume = cli.ConsumeShare
 			}
-			flags.member.ConsumeOptions, flags.member.Topics = o, args
+			flags.member.ReadOptions = o.ReadOptions
+			flags.member.PrintOptions = o.PrintOptions
+			flags.member.Topics = args
 			ctx, std, done := asGroupMember(ctx, a.stdio)
 			defer done()
 			if _, err = consume(ctx, a.target(), flags.member, std.out); errors.Is(err, syscall.EPIPE) {

@@ -61,10 +61,11 @@ DESCRIBE_CONFIGS on the cluster. The exit code is 1 if a check fails or cannot r
 				if c.Flags().Changed("timeout") {
 					t.Timeout = *timeout
 				}
-				return cli.CheckProduction(ctx, t, ignore)
+				report, ready, err := cli.CheckProduction(ctx, t, ignore)
+				return cli.WithTable(report, cli.WriteProductionReport), ready, err
 			}
 			report, err := doctor.Run(ctx, doctor.Options{Bootstrap: t.Bootstrap, TLS: t.TLS, TLSForHost: t.TLSForHost, SASL: t.SASL, Timeout: *timeout})
-			return report, err == nil && report.Healthy(), err
+			return cli.WithTable(report, writeDoctorReport), err == nil && report.Healthy(), err
 		}
 		report, ok, err := run()
 		if err != nil {

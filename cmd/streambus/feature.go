@@ -38,7 +38,7 @@ func newFeatureDescribe(a *app) *cobra.Command {
 		if features == nil {
 			return nil, err
 		}
-		return features, err
+		return cli.WithTable(features, cli.WriteFeatures), err
 	})
 }
 
@@ -82,6 +82,6 @@ func (a *app) updateFeatures(c *cobra.Command, o *cli.UpdateFeaturesOptions) *co
 		if changes == nil {
 			return nil, err
 		}
-		return changes, err
+		return cli.WithTable(changes, cli.WriteFeatureChanges), err
 	})
 }

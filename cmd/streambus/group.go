@@ -42,7 +42,7 @@ func newGroupList(a *app) *cobra.Command {
 			return nil, err
 		}
 		list.AddDetails(ctx, a.target())
-		return list, err
+		return cli.WithTable(list, cli.WriteGroupList), err
 	})
 }
 
@@ -87,7 +87,7 @@ For a share group that is ordered by key, it shows the ten keys with the longest
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, errors.Join(err, checkGroupOffsets(list))
+		return cli.WithTable(list, cli.WriteGroupDescriptions), errors.Join(err, checkGroupOffsets(list))
 	})
 }
 
@@ -108,7 +108,7 @@ func newGroupDelete(a *app) *cobra.Command {
 		if deleted == nil {
 			return nil, err
 		}
-		return deleted, err
+		return cli.WithTable(deleted, cli.WriteDeletedGroups), err
 	})
 }
 
@@ -135,7 +135,7 @@ func newGroupDeleteOffsets(a *app) *cobra.Command {
 		if deleted == nil {
 			return nil, err
 		}
-		return deleted, err
+		return cli.WithTable(deleted, cli.WriteDeletedOffsets), err
 	})
 }
 
@@ -190,9 +190,9 @@ is optional. Group ids with control characters are quoted as $'a\x1b'.`,
 			a.say("nothing was changed: add --execute to commit these offsets")
 		}
 		if export {
-			return reset.CSV(), err
+			return cli.WithTable(reset, cli.WriteResetCSV), err
 		}
-		return reset, err
+		return cli.WithTable(reset, cli.WriteOffsetReset), err
 	})
 }
 

@@ -48,6 +48,6 @@ records, so an interrupted or repeated command continues at the first dead lette
 		if !o.Execute && !dryRun && len(redrive.Topics) > 0 {
 			a.say("nothing was changed: add --execute to send these records")
 		}
-		return redrive, err
+		return cli.WithTable(redrive, cli.WriteRedrive), err
 	})
 }

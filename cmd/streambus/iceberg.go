@@ -35,7 +35,7 @@ The exit code is 1 if a named topic has no table, if commits or maintenance fail
 		if err != nil {
 			return nil, err
 		}
-		return list, list.Err()
+		return cli.WithTable(list, cli.WriteIcebergTopics), list.Err()
 	}))
 	add := func(sub *cobra.Command, run icebergAction) {
 		sub.ValidArgsFunction = topics

@@ -36,7 +36,7 @@ its rows and dead letters, but gets no more, and cannot be resumed. If iceberg.m
 		if err != nil {
 			return nil, err
 		}
-		return table, nil
+		return cli.WithTable(table, cli.WriteNewIcebergTableResult), nil
 	}
 }
 
@@ -57,7 +57,7 @@ The exit code is 1 if the replay does not finish within --max-wait, or if it has
 		if replay == nil {
 			return nil, err
 		}
-		return replay, err
+		return cli.WithTable(replay, cli.WriteIcebergReplay), err
 	}
 }
 
@@ -82,6 +82,6 @@ that cluster is running. Afterwards that cluster can never write to these tables
 		if tables == nil {
 			return nil, err
 		}
-		return tables, err
+		return cli.WithTable(tables, cli.WriteTakenOverTables), err
 	}
 }

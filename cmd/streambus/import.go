@@ -165,7 +165,7 @@ configs, ACLs, users and quotas are printed as Kafka commands. The command can b
 		if err != nil {
 			return nil, err
 		}
-		return result, nil
+		return cli.WithTable(result, cli.WriteGivenBack), nil
 	})
 }
 

@@ -56,7 +56,7 @@ func (a *app) askLink(c *cobra.Command, r *cli.LinkRequest, complete func() erro
 		if err != nil {
 			return nil, a.listObjections(err)
 		}
-		return answer, nil
+		return cli.WithTable(answer, cli.WriteLinkResponse), nil
 	})
 }
 

@@ -45,7 +45,7 @@ The command deletes no record. After an interruption, repeat it: it copies no re
 			if err != nil {
 				return nil, a.listObjections(err)
 			}
-			return result, nil
+			return cli.WithTable(result, cli.WriteLinkResponse), nil
 		}
 		progress := a.progress("records", 0)
 		defer progress.Done()
@@ -56,6 +56,6 @@ The command deletes no record. After an interruption, repeat it: it copies no re
 			}
 			return nil, a.listObjections(err)
 		}
-		return result, nil
+		return cli.WithTable(result, cli.WriteLinkResponse), nil
 	})
 }

@@ -88,10 +88,11 @@ func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL)
 	if err := anywhere(&l.flags.CA); err != nil {
 		return err
 	}
+	before := cli.StoredOIDC(stored)
 	login := cli.OIDC{
-		Issuer: cmp.Or(l.flags.Issuer, stored.OIDC.Issuer), ClientID: cmp.Or(l.flags.ClientID, stored.OIDC.ClientID),
-		Scope: cmp.Or(l.flags.Scope, stored.OIDC.Scope, defaultLoginScope), CA: cmp.Or(l.flags.CA, stored.OIDC.CA),
-		Audience: cmp.Or(l.flags.Audience, stored.OIDC.Audience),
+		Issuer: cmp.Or(l.flags.Issuer, before.Issuer), ClientID: cmp.Or(l.flags.ClientID, before.ClientID),
+		Scope: cmp.Or(l.flags.Scope, before.Scope, defaultLoginScope), CA: cmp.Or(l.flags.CA, before.CA),
+		Audience: cmp.Or(l.flags.Audience, before.Audience),
 	}
 	if login.Issuer == "" || login.ClientID == "" {
 		return usage(c, errors.New("the first login needs --issuer and --oidc-client-id"))
@@ -116,7 +117,7 @@ func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL)
 }
 
 func (l *loginCommands) print(c *cobra.Command, stored cli.SASL) error {
-	if l.flags != (cli.OIDC{}) || stored.OIDC.Issuer == "" {
+	if l.flags != (cli.OIDC{}) || stored.OIDC == nil {
 		return usage(c, errors.New("--print-token uses an existing login: run streambus login without it first"))
 	}
 	token, err := stored.ReadPassword()
@@ -128,7 +129,7 @@ func (l *loginCommands) print(c *cobra.Command, stored cli.SASL) error {
 }
 
 func (l *loginCommands) logOut(c *cobra.Command, profile string, stored cli.SASL) error {
-	login := stored.OIDC
+	login := cli.StoredOIDC(stored)
 	if login.Issuer == "" {
 		return usage(c, fmt.Errorf("profile %s does not use streambus login", profile))
 	}

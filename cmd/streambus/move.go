@@ -20,7 +20,8 @@ func (a *app) moves(c *cobra.Command, o *cli.MoveOptions) {
 func (a *app) movePace(c *cobra.Command, o *cli.MoveOptions) {
 	c.Flags().IntVar(&o.Concurrent, "concurrent", cli.DefaultMoves, "maximum concurrent partition reassignments")
 	c.Flags().Int64Var(&o.Rate, "bytes-per-second", 0, "average copy rate, enforced by delaying the next partition (0: no limit)")
-	o.Progress, o.Say = a.progress, a.say
+	o.Progress = func(totalBytes int64) cli.ProgressReporter { return a.progress("B", totalBytes) }
+	o.Say = a.say
 }
 
 func newPartitionMove(a *app) *cobra.Command {
@@ -51,7 +52,7 @@ replicas.`,
 		if list == nil && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteMoveList), err
 	})
 }
 
@@ -84,9 +85,9 @@ run it again to resume.`,
 		}
 		if err != nil {
 			a.say(fmt.Sprintf("node %d stays marked as drained: run the command again, or streambus cluster undrain %[1]d", o.Node))
-			return drained.Moves, err
+			return cli.WithTable(drained.Moves, cli.WriteMoveList), err
 		}
-		return drained, nil
+		return cli.WithTable(drained, cli.WriteDrained), nil
 	})
 }
 
@@ -107,7 +108,7 @@ func newClusterUndrain(a *app) *cobra.Command {
 		if undrained == nil {
 			return nil, err
 		}
-		return undrained, err
+		return cli.WithTable(undrained, cli.WriteUndrained), err
 	})
 }
 
@@ -135,7 +136,7 @@ func newClusterBalance(a *app) *cobra.Command {
 		if list == nil && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteMoveList), err
 	})
 }
 

@@ -43,7 +43,7 @@ func newPartitionList(a *app) *cobra.Command {
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, errors.Join(err, checkPartitionOffsets(list))
+		return cli.WithTable(list, cli.WritePartitionList), errors.Join(err, checkPartitionOffsets(list))
 	})
 }
 
@@ -71,7 +71,7 @@ relative to the replica's own high watermark.`,
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return cli.PartitionDetails(list), errors.Join(err, checkPartitionOffsets(list))
+		return cli.WithTable(list, cli.WritePartitionDetails), errors.Join(err, checkPartitionOffsets(list))
 	})
 }
 
@@ -114,7 +114,7 @@ unclean election omits the partitions that need none.`,
 		if o.All && o.Type == "unclean" {
 			return offlineElections(list), err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteElections), err
 	})
 }
 
@@ -124,7 +124,7 @@ type offlineElections cli.Elections
 
 // WriteTable prints one line for each partition that had no leader.
 func (l offlineElections) WriteTable(w io.Writer) error {
-	return slices.DeleteFunc(slices.Clone(cli.Elections(l)), func(e cli.Election) bool { return e.Result == "not needed" }).WriteTable(w)
+	return cli.WriteElections(w, slices.DeleteFunc(slices.Clone(cli.Elections(l)), func(e cli.Election) bool { return e.Result == "not needed" }))
 }
 
 func newPartitionLosses(a *app) *cobra.Command {
@@ -158,7 +158,7 @@ with nothing to truncate. --dismiss removes the listed entries, and so ends that
 		if err != nil {
 			return nil, err
 		}
-		return list, nil
+		return cli.WithTable(list, cli.WritePossibleLosses), nil
 	})
 }
 
@@ -180,6 +180,6 @@ func newPartitionProducers(a *app) *cobra.Command {
 		if list == nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WritePartitionProducers), err
 	})
 }

@@ -121,7 +121,7 @@ func (a *app) produce(o cli.ProduceOptions, file string, splitCR bool, f cli.For
 	if f == cli.Table {
 		out = a.err
 	}
-	err = errors.Join(err, cli.Print(out, f, summary))
+	err = errors.Join(err, cli.Print(out, f, cli.WithTable(summary, cli.WriteProduceSummary)))
 	for _, text := range summary.Errors {
 		a.say(text)
 	}

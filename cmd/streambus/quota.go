@@ -57,7 +57,7 @@ func newQuotaList(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		return list, nil
+		return cli.WithTable(list, cli.WriteQuotaList), nil
 	})
 }
 
@@ -74,7 +74,7 @@ func (a *app) alterQuotas(c *cobra.Command, options func(args []string) cli.Alte
 		if err != nil {
 			return nil, err
 		}
-		return altered, nil
+		return cli.WithTable(altered, cli.WriteAlteredQuotas), nil
 	})
 }
 

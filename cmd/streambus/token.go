@@ -33,7 +33,7 @@ func (a *app) tokenAnswer(c *cobra.Command, ask func(context.Context, []string) 
 		if err != nil {
 			return nil, err
 		}
-		return list, nil
+		return cli.WithTable(list, cli.WriteDelegationTokens), nil
 	})
 }
 

@@ -51,7 +51,7 @@ func newTopicCreate(a *app) *cobra.Command {
 		if created.Warning != "" {
 			a.say("warning: " + created.Warning)
 		}
-		return created, nil
+		return cli.WithTable(created, cli.WriteCreatedTopic), nil
 	})
 }
 
@@ -74,7 +74,7 @@ func newTopicList(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		return list, list.AddDetails(ctx, a.target())
+		return cli.WithTable(list, cli.WriteTopicList), list.AddDetails(ctx, a.target())
 	})
 }
 
@@ -107,7 +107,7 @@ func newTopicDescribe(a *app) *cobra.Command {
 		if !f.Unavailable { // those partitions never have offsets
 			err = errors.Join(err, checkTopicOffsets(list))
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteTopicDescriptions), err
 	})
 }
 
@@ -128,6 +128,6 @@ func newTopicDelete(a *app) *cobra.Command {
 		if deleted == nil {
 			return nil, err
 		}
-		return deleted, err
+		return cli.WithTable(deleted, cli.WriteDeletedTopics), err
 	})
 }

@@ -43,7 +43,7 @@ If the command is interrupted, run it again. Property and partition count change
 		if altered == nil {
 			return nil, err
 		}
-		return altered, err
+		return cli.WithTable(altered, cli.WriteAlteredTopicAndReplicas), err
 	})
 }
 
@@ -79,6 +79,6 @@ func newTopicDeleteRecords(a *app) *cobra.Command {
 		if deleted == nil {
 			return nil, err
 		}
-		return deleted, err
+		return cli.WithTable(deleted, cli.WriteDeletedRecords), err
 	})
 }

@@ -46,7 +46,7 @@ func newTxnList(a *app) *cobra.Command {
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteTransactionList), err
 	})
 }
 
@@ -64,7 +64,7 @@ func newTxnDescribe(a *app) *cobra.Command {
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteTransactionDescriptions), err
 	})
 }
 
@@ -96,7 +96,7 @@ Set that flag to at least the brokers' transaction.max.timeout.ms.`,
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteHangingTransactions), err
 	})
 }
 
@@ -130,7 +130,7 @@ Take the start offset from find-hanging. Brokers before Kafka 3.0 do not report 
 		if err != nil {
 			return nil, err
 		}
-		return aborted, nil
+		return cli.WithTable(aborted, cli.WriteAbortedTransaction), nil
 	})
 }
 
@@ -149,7 +149,7 @@ whose transactions otherwise stay open until transaction.timeout.ms.`,
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
-		return list, err
+		return cli.WithTable(list, cli.WriteTerminatedTransactions), err
 	})
 }
 

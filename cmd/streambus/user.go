@@ -42,7 +42,7 @@ func printCredentials(list cli.CredentialList, err error) (cli.Printable, error)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
-	return list, err
+	return cli.WithTable(list, cli.WriteCredentialList), err
 }
 
 // setPassword completes a command that sets a password.

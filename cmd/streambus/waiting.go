@@ -29,7 +29,7 @@ DESCRIBE_CONFIGS on the topic.`,
 		if page == nil {
 			return nil, err
 		}
-		return page, err
+		return cli.WithTable(page, cli.WriteWaitingPage), err
 	})
 }
 
@@ -56,7 +56,7 @@ shortened. Needs DESCRIBE on the group and READ on the topics.`,
 		if page == nil {
 			return nil, err
 		}
-		return page, err
+		return cli.WithTable(page, cli.WriteWaitingPage), err
 	})
 }
 

@@ -181,7 +181,7 @@ func (c *cluster) awaitRemaining(text string) {
 		var out strings.Builder
 		resp, err := c.command(cli.LinkRequest{Op: "describe"})
 		if err == nil {
-			err = resp.WriteTable(&out)
+			err = cli.WriteLinkResponse(&out, resp)
 		}
 		_, remaining, _ := strings.Cut(out.String(), "before a switch: ")
 		return errors.Join(err, containsAll(remaining, []string{text}))

@@ -18,7 +18,7 @@ func (c *cluster) promotionPrints(r cli.LinkRequest, texts ...string) (*cli.Link
 		return nil, err
 	}
 	var out strings.Builder
-	err = resp.WriteTable(&out)
+	err = cli.WriteLinkResponse(&out, resp)
 	for _, text := range texts {
 		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), text) {
 			err = errors.Join(err, fmt.Errorf("no %q in %s", text, &out))

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -90,7 +91,10 @@ func finds(t *testing.T, r *Report, s Severity, words ...string) Finding {
 
 func table(r *Report) string {
 	var b strings.Builder
-	_ = r.WriteTable(&b)
+	for _, f := range r.Findings {
+		fmt.Fprintln(&b, f.Subject, f.Severity, f.What, f.Why, f.Do)
+	}
+	fmt.Fprintln(&b, r.Brokers)
 	return b.String()
 }
 

@@ -1,13 +1,5 @@
 package doctor
 
-import (
-	"fmt"
-	"io"
-	"strings"
-
-	"github.com/streambus/streambus/admin/cli"
-)
-
 // Severity is how bad a finding is.
 type Severity string
 
@@ -61,52 +53,3 @@ func (r *Report) add(list ...Finding) {
 
 // Healthy reports whether no problem was found. Warnings don't count.
 func (r *Report) Healthy() bool { return r.Problems == 0 }
-
-// WriteTable prints the findings by subject, then the brokers, then the numbers of problems and warnings.
-func (r *Report) WriteTable(w io.Writer) error {
-	subject := ""
-	for _, f := range r.Findings {
-		if f.Subject != subject {
-			subject = f.Subject
-			fmt.Fprintln(w, cli.EscapeControl(subject))
-		}
-		f.write(w)
-	}
-	if err := r.writeBrokers(w); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(w, "\n%s\n", r.summary())
-	return err
-}
-
-func (f *Finding) write(w io.Writer) {
-	fmt.Fprintf(w, "  %-8s %s\n", f.Severity, cli.EscapeControl(f.What))
-	for _, part := range [][2]string{{"why", f.Why}, {"do", f.Do}} {
-		if part[1] != "" {
-			fmt.Fprintf(w, "           %s: %s\n", part[0], cli.EscapeControl(part[1]))
-		}
-	}
-}
-
-func (r *Report) writeBrokers(w io.Writer) error {
-	if len(r.Brokers) == 0 {
-		return nil
-	}
-	fmt.Fprintln(w)
-	t := cli.NewTableWriter(w, "BOOTSTRAP", "BROKER", "ADVERTISED", "RESOLVES TO", "ANSWERS")
-	for _, b := range r.Brokers {
-		addresses := strings.Join(b.Addresses, ",")
-		if addresses == "" {
-			addresses = "-"
-		}
-		t.Row(b.Bootstrap, b.Broker, cli.EscapeControl(b.Advertised), addresses, b.Answers)
-	}
-	return t.Flush()
-}
-
-func (r *Report) summary() string {
-	if r.Problems == 0 && r.Warnings == 0 {
-		return "no problems"
-	}
-	return cli.FormatCount(r.Problems, "problem") + ", " + cli.FormatCount(r.Warnings, "warning")
-}

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -20,8 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/streambus/streambus/admin/cli"
 )
 
 func TestAHealthyClusterHasNoProblem(t *testing.T) {
@@ -37,12 +34,6 @@ func TestAHealthyClusterHasNoProblem(t *testing.T) {
 	}
 	finds(t, r, OK, "a Kafka broker", "Fetch 4-18")
 	finds(t, r, OK, "of this cluster answers there")
-	for _, f := range []cli.Format{cli.JSON, cli.YAML, cli.Table} {
-		var out bytes.Buffer
-		if err := cli.Print(&out, f, r); err != nil || !strings.Contains(out.String(), c.ListenAddrs()[2]) {
-			t.Errorf("%s: %v\n%s", f, err, out.String())
-		}
-	}
 }
 
 func TestAnAdvertisedLocalhostBehindARemoteBootstrapAddressIsTheClassicMistake(t *testing.T) {
@@ -388,14 +379,6 @@ func TestAnInterruptEndsTheExamination(t *testing.T) {
 	}
 	if _, err := Run(t.Context(), Options{}); err == nil {
 		t.Error("no address is no usage error")
-	}
-}
-
-func TestControlCharactersFromBrokersAreEscaped(t *testing.T) {
-	c := cluster(t)
-	advertise(c, func(m *kmsg.MetadataResponse) { m.Brokers[0].Host = "\x1b[2J\nok" })
-	if out := table(examine(t, world{}.options(c.ListenAddrs()[0]))); strings.ContainsAny(out, "\x1b") {
-		t.Errorf("%q", out)
 	}
 }
 

@@ -57,9 +57,9 @@ func (s *settings) commonOptions() (opts []kgo.Opt) {
 	return opts
 }
 
-// producerOptions reads the properties of a producer, and adds those to t that cli.ProduceOptions lacks.
-func (s *settings) producerOptions(t *cli.Target, topic string) cli.ProduceOptions {
-	o := cli.NewProduceOptions(topic)
+// producerOptions reads the properties of a producer, and adds those to t that cli.SendOptions lacks.
+func (s *settings) producerOptions(t *cli.Target, topic string) cli.SendOptions {
+	o := cli.NewSendOptions(topic)
 	s.reject("the console producer does not use transactions", "transactional.id")
 	o.Compression = s.choice("compression.type", cli.Compressions...)
 	o.Acks = s.choice("acks", "all", "-1", "0", "1")

@@ -121,7 +121,7 @@ func runConsumer(c *call) error {
 var errNoRecords = errors.New("timed out waiting for a record")
 
 // consume reads until the end that the options specify, or until no record arrives for idleTimeout. A negative timeout is disabled.
-func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, idleTimeout time.Duration) error {
+func (c *call) consume(t cli.Target, o cli.MemberOptions, to *recordPrinter, idleTimeout time.Duration) error {
 	ctx, stop := context.WithCancelCause(c.ctx)
 	defer stop(nil)
 	var sink cli.RecordSink = to
@@ -172,7 +172,7 @@ func (s *idleSink) Flush() error {
 }
 
 // read waits for a topic that does not exist yet, as Kafka's consumer does.
-func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) error {
+func (c *call) read(ctx context.Context, t cli.Target, o cli.MemberOptions, to cli.RecordSink) error {
 	for warned := false; ; warned = true {
 		summary, err := c.readOnce(ctx, t, o, to)
 		if !is(err, kerr.UnknownTopicOrPartition) {
@@ -192,18 +192,18 @@ func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions
 	}
 }
 
-func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) (cli.ConsumeSummary, error) {
+func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.MemberOptions, to cli.RecordSink) (cli.ConsumeSummary, error) {
 	if err := c.reach(ctx, t, "metadata"); err != nil {
 		return cli.ConsumeSummary{}, err
 	}
 	if c.has("partition") {
-		return cli.ReadRecords(ctx, t, o.ConsumeOptions, to)
+		return cli.ReadRecords(ctx, t, o.ReadOptions, to)
 	}
 	return cli.ReadAsMember(ctx, t, o, to)
 }
 
 // subscribePattern subscribes to the topics that match --include, also to those created later.
-func (c *call) subscribePattern(t *cli.Target, o *cli.ConsumeGroupOptions, excludeInternal bool) error {
+func (c *call) subscribePattern(t *cli.Target, o *cli.MemberOptions, excludeInternal bool) error {
 	text, err := c.one("include", "")
 	if err != nil {
 		return err
@@ -235,12 +235,12 @@ func wholeMatch(text string) (*regexp.Regexp, error) {
 
 // consumeOptions parses the options that select records. Without a group ID, the consumer joins a randomly named group and by default
 // commits no offsets.
-func consumeOptions(c *call, p *settings) (o cli.ConsumeGroupOptions, err error) {
+func consumeOptions(c *call, p *settings) (o cli.MemberOptions, err error) {
 	topic, err := c.one("topic", "")
 	if err != nil {
 		return o, err
 	}
-	o.ConsumeOptions = cli.NewConsumeOptions(topic)
+	o.ReadOptions = cli.NewReadOptions(topic)
 	o.Topics = []string{topic}
 	if o.Count, err = c.number("max-messages", 0); err != nil {
 		return o, err
@@ -270,7 +270,7 @@ func consumeOptions(c *call, p *settings) (o cli.ConsumeGroupOptions, err error)
 }
 
 // parseStartOffset sets the start offset, and the partition if --partition is given.
-func (c *call) parseStartOffset(o *cli.ConsumeGroupOptions, reset string) (err error) {
+func (c *call) parseStartOffset(o *cli.MemberOptions, reset string) (err error) {
 	switch {
 	case reset == "" && c.has("from-beginning"):
 		reset = "earliest"

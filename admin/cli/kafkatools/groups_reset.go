@@ -100,7 +100,7 @@ func (c *groupsCommand) printReset(r *cli.OffsetReset, groups int) error {
 		c.warn(warning)
 	}
 	if c.export {
-		if err := r.CSV().WriteTable(c.out); err != nil {
+		if err := cli.WriteResetCSV(c.out, r); err != nil {
 			return err
 		}
 	} else if groups > 0 {

@@ -47,7 +47,7 @@ func consumerPerfTool() *tool {
 // consumerPerf is a cli.RecordSink that counts records.
 type consumerPerf struct {
 	target            cli.Target
-	options           cli.ConsumeGroupOptions
+	options           cli.MemberOptions
 	timeout, interval time.Duration
 	detailed, header  bool
 	formatTime        func(time.Time) string
@@ -76,8 +76,8 @@ func parseConsumerPerf(r *optionReader) job {
 	r.rejectBlank("topic", "include", "group")
 	p := &consumerPerf{
 		timeout: r.millis("timeout", 10_000), interval: r.millis("reporting-interval", 5000), detailed: g.has("show-detailed-stats"), header: !g.has("hide-header"),
-		options: cli.ConsumeGroupOptions{
-			ConsumeOptions: cli.NewConsumeOptions(""), Topics: []string{r.text("topic", "")}, Regex: g.has("include"),
+		options: cli.MemberOptions{
+			ReadOptions: cli.NewReadOptions(""), Topics: []string{r.text("topic", "")}, Regex: g.has("include"),
 			Group: r.text("group", fmt.Sprint("perf-consumer-", rand.IntN(100_000))),
 		},
 	}

@@ -70,7 +70,7 @@ func repeatPropertyOption(args []string) (expanded []string) {
 // producerPerf is one run of the load.
 type producerPerf struct {
 	target          cli.Target
-	options         cli.ProduceOptions
+	options         cli.SendOptions
 	records         *perfRecords
 	count, warmup   int64
 	rate            float64       // records per second; negative: unlimited

@@ -97,7 +97,7 @@ func runProducer(c *call) error {
 }
 
 // produce sends the input. Unlike in Kafka, a failed record makes the exit code 1 even without --sync.
-func (c *call) produce(t cli.Target, o cli.ProduceOptions, reader *lineReader) error {
+func (c *call) produce(t cli.Target, o cli.SendOptions, reader *lineReader) error {
 	next := reader.next
 	if c.has("sync") {
 		previous := make(chan error, 1)

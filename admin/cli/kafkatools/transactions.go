@@ -231,7 +231,7 @@ func abortTransaction(s *session, args transactionArguments) error {
 	if err != nil {
 		return transactionFailure(err, "Failed to abort transaction of producer %d on partition %v", o.ProducerID, args.topicPartition)
 	}
-	return aborted.WriteTable(s.err) // Kafka's tool prints nothing, so standard output stays empty
+	return cli.WriteAbortedTransaction(s.err, aborted) // Kafka's tool prints nothing, so standard output stays empty
 }
 
 func findHangingTransactions(s *session, args transactionArguments) error {
@@ -272,5 +272,5 @@ func terminateTransaction(s *session, args transactionArguments) error {
 	if err != nil {
 		return transactionFailure(err, "Failed to force terminate transactionalId `%s`", args.id)
 	}
-	return terminated.WriteTable(s.err)
+	return cli.WriteTerminatedTransactions(s.err, terminated)
 }

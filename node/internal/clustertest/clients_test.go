@@ -33,7 +33,7 @@ func listClients(t *testing.T, through *kgo.Client, o cli.ListClientsOptions) (b
 	}
 	var asJSON, asTable bytes.Buffer
 	var resp clientlist.Response
-	if err := errors.Join(cli.Print(&asJSON, cli.JSON, list), cli.Print(&asTable, cli.Table, list), json.Unmarshal(asJSON.Bytes(), &resp)); err != nil {
+	if err := errors.Join(cli.Print(&asJSON, cli.JSON, cli.WithTable(list, cli.WriteClientList)), cli.Print(&asTable, cli.Table, cli.WithTable(list, cli.WriteClientList)), json.Unmarshal(asJSON.Bytes(), &resp)); err != nil {
 		t.Fatal(err)
 	}
 	byID = map[string]clientlist.Client{}

@@ -331,7 +331,7 @@ func TestDisklessLostObjectIsReportedUntilItsRecordsAreDeleted(t *testing.T) {
 		if _, err := cli.Consume(ctx, target(t, z.nodes[1]), options, io.Discard); !errors.Is(err, kerr.KafkaStorageError) {
 			t.Errorf("consume --until-end: %v", err)
 		}
-		member := cli.ConsumeGroupOptions{ConsumeOptions: options, Topics: []string{"orders"}, Group: "g"}
+		member := cli.ConsumeGroupOptions{ReadOptions: options.ReadOptions, PrintOptions: options.PrintOptions, Topics: []string{"orders"}, Group: "g"}
 		if _, err := cli.ConsumeGroup(ctx, target(t, z.nodes[1]), member, io.Discard); !errors.Is(err, kerr.KafkaStorageError) {
 			t.Errorf("consume --until-end --group: %v", err)
 		}

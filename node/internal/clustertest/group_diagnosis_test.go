@@ -231,7 +231,7 @@ func TestDiagnosisOfEachKindOfGroup(t *testing.T) {
 		described, err := cli.DescribeGroups(t.Context(), o.target, cli.DescribeGroupsOptions{All: true, View: cli.GroupOffsets})
 		o.check(err)
 		var text strings.Builder
-		o.check(described.WriteTable(&text))
+		o.check(cli.WriteGroupDescriptions(&text, described))
 		for _, command := range []string{"streambus consume orders --partition 0 --offset 0 --count 1", "streambus group delete-offsets moved --topic=previous"} {
 			if !strings.Contains(text.String(), command) {
 				t.Errorf("group describe lacks %q:\n%s", command, &text)
@@ -281,7 +281,7 @@ func TestDiagnosisNamesTheCause(t *testing.T) {
 		list, _ := cli.ListGroups(t.Context(), o.target, cli.ListGroupsOptions{})
 		list.AddDetails(t.Context(), o.target)
 		var text strings.Builder
-		o.check(list.WriteTable(&text))
+		o.check(cli.WriteGroupList(&text, list))
 		for _, want := range []string{`blocked .* stuck: .*behind the open transaction "other-team"`, `throttled .*"throttled-app" .*THROTTLED.*consumer_byte_rate`,
 			`expired .* 3 +WARNING no members: .*2 offsets deleted unread`} {
 			if !regexp.MustCompile(want).MatchString(text.String()) {

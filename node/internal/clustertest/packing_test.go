@@ -34,7 +34,7 @@ func TestTopicDescribeShowsTheSavingOfTheCurrentLeaders(t *testing.T) {
 		describe := func() string {
 			list, err := cli.DescribeTopics(t.Context(), cluster, []string{"orders"})
 			var out strings.Builder
-			if err != nil || list.WriteTable(&out) != nil {
+			if err != nil || cli.WriteTopicDescriptions(&out, list) != nil {
 				t.Fatal(err)
 			}
 			return out.String()

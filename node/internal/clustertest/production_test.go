@@ -17,7 +17,7 @@ func (o onCall) expectNotReady(texts ...string) string {
 	report, ready, err := cli.CheckProduction(o.t.Context(), o.target, nil)
 	o.check(err)
 	var table strings.Builder
-	o.check(report.WriteTable(&table))
+	o.check(cli.WriteProductionReport(&table, report))
 	page := o.must("GET /diagnostics/production", "")
 	for _, text := range texts {
 		if ready || !strings.Contains(table.String(), text) || !strings.Contains(page, text) {

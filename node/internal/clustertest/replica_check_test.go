@@ -129,7 +129,7 @@ func (f replicaFixture) expect(o cli.VerifyReplicasOptions, success bool, texts 
 	report, err := cli.VerifyReplicas(f.t.Context(), f.onCall.target, o)
 	var out strings.Builder
 	if report != nil {
-		f.onCall.check(report.WriteTable(&out))
+		f.onCall.check(cli.WriteReplicaReport(&out, report))
 	}
 	fmt.Fprint(&out, err)
 	if (err == nil) != success || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out.String(), text) }) {

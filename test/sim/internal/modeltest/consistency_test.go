@@ -26,7 +26,7 @@ func (r *run) verifyConsistency() {
 		}
 		var table strings.Builder
 		if report != nil {
-			_ = report.WriteTable(&table)
+			_ = cli.WriteReplicaReport(&table, report)
 		}
 		return fmt.Errorf("%v\n%s", err, &table)
 	})
