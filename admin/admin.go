@@ -13,8 +13,9 @@
 //   - internal/profiles serves the runtime's profiles.
 //   - internal/amplification is a test that fills the fields of every HTTP route, and checks memory and CPU.
 //
-// Beside the HTTP server are cli (the commands), bench (the load driver), registry (the schema registry), telemetry (metrics, log lines
-// and traces), recordfilter (the search language) and internal/delivery (the producer and the consumer of all of them).
+// Beside the HTTP server are operations (what the API and the commands do on a cluster), cli (the terminal's input and output), bench (the
+// load driver), registry (the schema registry), telemetry (metrics, log lines and traces), bundle (the archive of a support bundle),
+// recordfilter (the search language) and internal/delivery (the producer and the consumer of all of them).
 package admin
 
 import (

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -24,7 +24,7 @@ type configs = map[string]string
 // fillTarget is a cluster into which topics are restored.
 type fillTarget struct {
 	*testing.T
-	target cli.Target
+	target operations.Target
 	admin  *kadm.Client
 }
 
@@ -36,7 +36,7 @@ func startFillTarget(t *testing.T, brokerConfigs configs) fillTarget {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
-	return fillTarget{t, cli.Target{Bootstrap: addrs}, kadm.NewClient(client)}
+	return fillTarget{t, operations.Target{Bootstrap: addrs}, kadm.NewClient(client)}
 }
 
 // ownConfigs returns the configs that are set on a topic.
@@ -65,15 +65,15 @@ func (f fillTarget) expectConfigs(topic string, want configs) {
 }
 
 // fill writes records that have no key, and are old, large or from the future.
-func (f fillTarget) fill(topic string, original configs) *cli.Filler {
+func (f fillTarget) fill(topic string, original configs) *operations.Filler {
 	f.Helper()
-	filler, err := cli.CreateAndFill(f.Context(), f.target, topic, 1, -1, original)
+	filler, err := operations.CreateAndFill(f.Context(), f.target, topic, 1, -1, original)
 	if err != nil {
 		f.Fatal(err)
 	}
 	random := make([]byte, 2<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
-	for _, r := range []cli.CopiedRecord{
+	for _, r := range []operations.CopiedRecord{
 		{Timestamp: time.UnixMilli(1000), Value: make([]byte, 2<<20)}, {Timestamp: time.UnixMilli(2000), Value: random},
 		{Timestamp: time.Now().Add(48 * time.Hour)},
 	} {
@@ -127,17 +127,17 @@ func TestRetentionWaitsUntilATopicIsRestored(t *testing.T) {
 		o, _ := offsets.Lookup(topic, 0)
 		return o.Offset
 	}
-	expires := func(topic string, filler *cli.Filler) {
+	expires := func(topic string, filler *operations.Filler) {
 		err := filler.Close(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		testwait.Until(t, "retention applies", func() bool { return start(topic) > 0 })
 	}
-	fillWithOldRecords := func(topic string) *cli.Filler {
-		filler, err := cli.CreateAndFill(t.Context(), f.target, topic, 1, -1, configs{"retention.ms": "2"})
+	fillWithOldRecords := func(topic string) *operations.Filler {
+		filler, err := operations.CreateAndFill(t.Context(), f.target, topic, 1, -1, configs{"retention.ms": "2"})
 		for i := 0; i < 40 && err == nil; i++ { // more than two chunks, so that the first is acknowledged
-			err = filler.Write(t.Context(), cli.CopiedRecord{Timestamp: time.UnixMilli(1000), Value: make([]byte, 1<<20)})
+			err = filler.Write(t.Context(), operations.CopiedRecord{Timestamp: time.UnixMilli(1000), Value: make([]byte, 1<<20)})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -190,7 +190,7 @@ func TestRestoredTopicGetsTheConfigsThatTheClusterAccepts(t *testing.T) {
 		if records != 3 || (warnings == "") != (c.warning == "") || !strings.Contains(warnings, c.warning) {
 			t.Errorf("%s: %d records, with the warnings %q", topic, records, warnings)
 		}
-		if (c.failure == "" && err != nil) || (c.failure != "" && (!errors.Is(err, cli.ErrConfigsNotApplied) || !strings.Contains(err.Error(), c.failure))) {
+		if (c.failure == "" && err != nil) || (c.failure != "" && (!errors.Is(err, operations.ErrConfigsNotApplied) || !strings.Contains(err.Error(), c.failure))) {
 			t.Errorf("%s: %v", topic, err)
 		}
 		f.expectConfigs(topic, c.want)
@@ -200,7 +200,7 @@ func TestRestoredTopicGetsTheConfigsThatTheClusterAccepts(t *testing.T) {
 func TestRestoreKeepsToARetentionLimit(t *testing.T) {
 	f := startFillTarget(t, configs{"topic.policy.max.retention.ms": "1000", "log.retention.ms": "1000"})
 	compacted := configs{"cleanup.policy": "compact", "min.compaction.lag.ms": "2592000000", "delete.retention.ms": "2592000000"}
-	filler, err := cli.CreateAndFill(t.Context(), f.target, "profiles", 1, -1, compacted)
+	filler, err := operations.CreateAndFill(t.Context(), f.target, "profiles", 1, -1, compacted)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +217,7 @@ func TestRestoreKeepsToARetentionLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.expectConfigs("profiles", compacted)
-	_, err = cli.CreateAndFill(t.Context(), f.target, "ledger", 1, -1, configs{"retention.ms": "-1"})
+	_, err = operations.CreateAndFill(t.Context(), f.target, "ledger", 1, -1, configs{"retention.ms": "-1"})
 	if err == nil || !strings.Contains(err.Error(), "topic.policy.max.retention.ms") {
 		t.Errorf("a topic beyond the limit: %v", err)
 	}

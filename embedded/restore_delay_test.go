@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -14,20 +14,20 @@ import (
 func TestTopicRestoreKeepsDueTimes(t *testing.T) {
 	t.Parallel()
 	ctx, now := t.Context(), time.Now()
-	target := cli.Target{Bootstrap: streambustest.Start(t, embedded.Options{}).Addrs()}
-	filler, err := cli.CreateAndFill(ctx, target, "jobs", 1, -1, map[string]string{"message.timestamp.type": "LogAppendTime", "delivery.delay.ms": "86400000"})
+	target := operations.Target{Bootstrap: streambustest.Start(t, embedded.Options{}).Addrs()}
+	filler, err := operations.CreateAndFill(ctx, target, "jobs", 1, -1, map[string]string{"message.timestamp.type": "LogAppendTime", "delivery.delay.ms": "86400000"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, age := range []time.Duration{25 * time.Hour, 23 * time.Hour, 0} {
-		err = errors.Join(err, filler.Write(ctx, cli.CopiedRecord{Timestamp: now.Add(-age)}))
+		err = errors.Join(err, filler.Write(ctx, operations.CopiedRecord{Timestamp: now.Add(-age)}))
 	}
 	if err := errors.Join(err, filler.Close(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	var waiting *cli.WaitingRecords
+	var waiting *operations.WaitingRecords
 	testwait.Until(t, "the delay applies", func() bool {
-		if topics, err := cli.DescribeTopics(ctx, target, []string{"jobs"}); err == nil {
+		if topics, err := operations.DescribeTopics(ctx, target, []string{"jobs"}); err == nil {
 			waiting = topics[0].Partitions[0].Waiting
 		}
 		return waiting != nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
 )
@@ -17,8 +18,8 @@ import (
 func TestTopicRestoreKeepsTimestampsAfter2262(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	target := cli.Target{Bootstrap: streambustest.Start(t, embedded.Options{}).Addrs()}
-	filler, err := cli.CreateAndFill(ctx, target, "events", 2, -1, map[string]string{"retention.ms": "-1"})
+	target := operations.Target{Bootstrap: streambustest.Start(t, embedded.Options{}).Addrs()}
+	filler, err := operations.CreateAndFill(ctx, target, "events", 2, -1, map[string]string{"retention.ms": "-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +28,7 @@ func TestTopicRestoreKeepsTimestampsAfter2262(t *testing.T) {
 	for offset, millis := range []int64{1000, 1767225600000000, 2000, -1, math.MaxInt64, 1767225600000000000} {
 		for partition := range int32(2) {
 			want = append(want, fmt.Sprint(partition, "/", offset, "/", millis))
-			err = errors.Join(err, filler.Write(ctx, cli.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(millis), Value: value}))
+			err = errors.Join(err, filler.Write(ctx, operations.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(millis), Value: value}))
 		}
 	}
 	if err := errors.Join(err, filler.Close(ctx)); err != nil {

@@ -69,7 +69,7 @@ const TagDirSize = 10002
 const TagDirImported = 10049
 
 // TagImportBack is a top-level field of a DescribeLogDirs request that carries a request of `streambus import back`
-// (admin/cli/import_back_wire.go). The response has the result in the same field, or an error message in
+// (admin/operations/import_back_wire.go). The response has the result in the same field, or an error message in
 // TagImportBackRefused.
 const (
 	TagImportBack        = 10040

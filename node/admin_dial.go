@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
-	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/admin/operations"
+	"github.com/streambus/streambus/admin/operations/doctor"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension"
@@ -116,7 +116,7 @@ func (n *Node) advertisedListeners() (cluster string, list []doctor.Listener) {
 
 // visibleTopics implements rpc.Options.Topics. It returns nil on a dedicated controller, which may lack the brokers'
 // authorizer settings.
-func (n *Node) visibleTopics(ctx context.Context, client security.Client) cli.Topics {
+func (n *Node) visibleTopics(ctx context.Context, client security.Client) operations.Topics {
 	if n.server == nil {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -25,7 +25,7 @@ import (
 const stopDelay = 2 * time.Second
 
 // importRollback is this node's part of `streambus import back`, which returns an imported cluster to Kafka.
-// cli.ImportBack explains the steps.
+// operations.ImportBack explains the steps.
 type importRollback struct {
 	n      *Node
 	origin func() (*controller.Image, error)
@@ -85,21 +85,21 @@ func (w *importRollback) do(ctx context.Context, step, before *rollbackStep) (er
 	n := w.n
 	follows := func(name string) bool { return before != nil && before.name == name && before.err == nil }
 	switch {
-	case step.name == cli.BackStop && (follows(cli.BackPlace) || before != nil && !n.settings.broker):
+	case step.name == operations.BackStop && (follows(operations.BackPlace) || before != nil && !n.settings.broker):
 		n.log.Info("import back complete, shutting down: Kafka can be started")
 		if env.Sleep(ctx, n.o.Env.Clock, stopDelay) {
 			n.cancel(errStopped)
 		}
 	case !n.settings.broker:
-	case step.name == "" || step.name == cli.BackHold:
+	case step.name == "" || step.name == operations.BackHold:
 		if n.kafka.imported != nil {
 			err = n.kafka.imported.DiscardStaged()
 		}
-	case step.name == cli.BackStage && follows(cli.BackHold):
+	case step.name == operations.BackStage && follows(operations.BackHold):
 		if step.back, err = w.plan(); err == nil && step.back != nil {
 			err = step.back.Stage(ctx, func(bytes int64) { step.written.Add(bytes) })
 		}
-	case step.name == cli.BackPlace && follows(cli.BackStage):
+	case step.name == operations.BackPlace && follows(operations.BackStage):
 		if step.back = before.back; step.back != nil {
 			err = step.back.Place()
 		}
@@ -139,22 +139,22 @@ func (w *importRollback) logOf(id kafkaproto.TopicPartition) *log.Log {
 	return l
 }
 
-// handleRequest returns a cli.BackPlan for the request cli.AskPlan, and a cli.BackState for any other.
+// handleRequest returns a operations.BackPlan for the request operations.AskPlan, and a operations.BackState for any other.
 func (w *importRollback) handleRequest(request []byte) ([]byte, error) {
 	origin, err := w.origin()
 	if err != nil {
 		return nil, err
 	}
-	if string(request) == cli.AskPlan {
+	if string(request) == operations.AskPlan {
 		return w.describePlan(origin, w.n.quorum.Image())
 	}
 	w.mu.Lock()
 	step := w.current
 	w.mu.Unlock()
 	if step == nil {
-		return json.Marshal(cli.BackState{})
+		return json.Marshal(operations.BackState{})
 	}
-	state := cli.BackState{Step: step.name, Written: step.written.Load()}
+	state := operations.BackState{Step: step.name, Written: step.written.Load()}
 	select {
 	case <-step.done:
 		state.Done, state.Ends = true, w.logEnds(origin)
@@ -170,7 +170,7 @@ func (w *importRollback) handleRequest(request []byte) ([]byte, error) {
 }
 
 func (w *importRollback) describePlan(origin, now *controller.Image) ([]byte, error) {
-	plan := cli.BackPlan{Step: now.BackStep(), Commands: kafkaimport.Changes(origin, now)}
+	plan := operations.BackPlan{Step: now.BackStep(), Commands: kafkaimport.Changes(origin, now)}
 	back, err := w.plan()
 	if err != nil {
 		return nil, err
@@ -196,8 +196,8 @@ func (w *importRollback) describePlan(origin, now *controller.Image) ([]byte, er
 }
 
 // logEnds returns the end offset and last epoch of this node's replicas of the imported partitions.
-func (w *importRollback) logEnds(origin *controller.Image) map[string]cli.LogEnd {
-	all := map[string]cli.LogEnd{}
+func (w *importRollback) logEnds(origin *controller.Image) map[string]operations.LogEnd {
+	all := map[string]operations.LogEnd{}
 	for t := range origin.Topics() {
 		for _, p := range t.Partitions {
 			l := w.logOf(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
@@ -208,7 +208,7 @@ func (w *importRollback) logEnds(origin *controller.Image) map[string]cli.LogEnd
 			if ends.Start < ends.Written {
 				epoch = l.LastRecordEpoch()
 			}
-			all[fmt.Sprintf("%s-%d", t.Name, p.ID)] = cli.LogEnd{Offset: ends.Written, Epoch: epoch}
+			all[fmt.Sprintf("%s-%d", t.Name, p.ID)] = operations.LogEnd{Offset: ends.Written, Epoch: epoch}
 		}
 	}
 	return all

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/concurrency/backoff"
 	"github.com/streambus/streambus/internal/config"
@@ -118,7 +118,7 @@ func (n *Node) releaseTimeline(ctx context.Context) {
 
 // forkTimeline serves extension.ForkTimeline.
 func (o *objectStores) forkTimeline(body []byte) ([]byte, error) {
-	var request cli.ForkTimelineOptions
+	var request operations.ForkTimelineOptions
 	if err := json.Unmarshal(body, &request); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
@@ -134,7 +134,7 @@ func (o *objectStores) forkTimeline(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("the cluster is on timeline %s, but the store has no record of it; run the command again: %w", forked.ID, err)
 	}
-	return json.Marshal(cli.ForkedTimeline{Timeline: forked.ID, Parent: forked.Ancestors[0]})
+	return json.Marshal(operations.ForkedTimeline{Timeline: forked.ID, Parent: forked.Ancestors[0]})
 }
 
 // deletePause returns how long a node deletes nothing from the store after startup. The node may be a clone with a

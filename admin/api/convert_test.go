@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // fill sets about two thirds of the fields of v.
@@ -60,21 +60,21 @@ func TestConvertMatchesJSONRoundTrip(t *testing.T) {
 		from any
 		to   proto.Message
 	}{
-		{&cli.ClusterDescription{}, &v1.DescribeClusterResponse{}},
+		{&operations.ClusterDescription{}, &v1.DescribeClusterResponse{}},
 		{&struct {
-			Topics cli.TopicList `json:"topics"`
+			Topics operations.TopicList `json:"topics"`
 		}{}, &v1.ListTopicsResponse{}},
 		{&struct {
-			Topics cli.TopicDescriptions `json:"topics"`
+			Topics operations.TopicDescriptions `json:"topics"`
 		}{}, &v1.DescribeTopicsResponse{}},
 		{&struct {
-			Partitions cli.PartitionList `json:"partitions"`
+			Partitions operations.PartitionList `json:"partitions"`
 		}{}, &v1.DescribePartitionsResponse{}},
 		{&struct {
-			Groups cli.GroupList `json:"groups"`
+			Groups operations.GroupList `json:"groups"`
 		}{}, &v1.ListGroupsResponse{}},
 		{&struct {
-			Groups cli.GroupDescriptions `json:"groups"`
+			Groups operations.GroupDescriptions `json:"groups"`
 		}{}, &v1.DescribeGroupsResponse{}},
 	} {
 		filled := 0

@@ -20,6 +20,7 @@ import (
 
 	"software.sslmate.com/src/go-pkcs12"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/textfile"
 )
 
@@ -88,7 +89,7 @@ func CreateAuthority(o CertOptions) (*Cert, error) {
 // CreateCertificate creates a key and a certificate signed by the CA in the same directory. It is valid for both brokers and clients.
 func CreateCertificate(o CertOptions) (*Cert, error) {
 	if o.Name == authorityFile || o.Name != filepath.Base(o.Name) {
-		return nil, &UsageError{Err: fmt.Errorf("invalid certificate name %q", o.Name)}
+		return nil, &operations.UsageError{Err: fmt.Errorf("invalid certificate name %q", o.Name)}
 	}
 	authority, authorityKey, err := readAuthority(o.Dir)
 	if err != nil {

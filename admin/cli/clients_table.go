@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 )
 
@@ -15,9 +16,9 @@ import (
 const maxTopicsInCell = 2
 
 // WriteClientList prints a line for each client, and then one for each of their errors.
-func WriteClientList(w io.Writer, l *ClientList) error {
+func WriteClientList(w io.Writer, l *operations.ClientList) error {
 	names := clientNameColumns(l)
-	isSum := l.byHost || l.byPrincipal
+	isSum := l.ByHost || l.ByPrincipal
 	who := names
 	if !isSum {
 		who = append(who, "SOFTWARE")
@@ -56,21 +57,21 @@ func WriteClientList(w io.Writer, l *ClientList) error {
 	return t.Flush()
 }
 
-func clientNameColumns(l *ClientList) []string {
+func clientNameColumns(l *operations.ClientList) []string {
 	switch {
-	case l.byHost:
+	case l.ByHost:
 		return []string{"HOST"}
-	case l.byPrincipal:
+	case l.ByPrincipal:
 		return []string{"PRINCIPAL"}
 	}
 	return []string{"CLIENT", "HOST", "PRINCIPAL"}
 }
 
-func clientNameCells(l *ClientList, c *clientlist.Client) []any {
+func clientNameCells(l *operations.ClientList, c *clientlist.Client) []any {
 	switch {
-	case l.byHost:
+	case l.ByHost:
 		return []any{c.Host}
-	case l.byPrincipal:
+	case l.ByPrincipal:
 		return []any{orDash(c.Principal)}
 	}
 	return []any{clientlist.Label(c.ID, c.OtherIDs), c.Host, orDash(c.Principal)}
@@ -118,7 +119,7 @@ func topicsCell(topics []clientlist.Topic, truncated bool) string {
 }
 
 // WriteClientDetails prints a section for each client.
-func WriteClientDetails(w io.Writer, d *ClientList) error {
+func WriteClientDetails(w io.Writer, d *operations.ClientList) error {
 	return writeTables(w, d.Clients, writeClient)
 }
 
@@ -129,7 +130,7 @@ func writeClient(w io.Writer, c *clientlist.Client) error {
 	t.Row("Principal:", cmp.Or(c.Principal, "none (not authenticated)"))
 	t.Row("Software:", cmp.Or(strings.Join(c.Software, ", "), "not reported"))
 	t.Row("Listeners:", orDash(strings.Join(c.Listeners, ", ")))
-	t.Row("Brokers:", joinInts(c.Nodes))
+	t.Row("Brokers:", operations.JoinInts(c.Nodes))
 	t.Row("Connections:", fmt.Sprintf("%d open, %s new per second", c.Connections, rateCell(c.ConnectionRate)))
 	t.Row("Requests:", fmt.Sprintf("%s per second, the last %s ago", rateCell(c.RequestRate), ageCell(c.IdleMs)))
 	t.Row("Throttled:", throttleCell(c.ThrottleMs))

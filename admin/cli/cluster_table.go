@@ -5,10 +5,29 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
+// writeClusterMoves lists the first moves, or all if partitions were requested.
+func writeClusterMoves(w io.Writer, c *operations.ClusterDescription) error {
+	if len(c.Moves) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	t := NewTableWriter(w, "MOVING", "TO", "WAITS-FOR")
+	for i, m := range c.Moves {
+		if i == operations.MaxNamed && !c.Options.Partitions {
+			t.Row(fmt.Sprintf("%d more", len(c.Moves)-i), "-", "--partitions lists all")
+			break
+		}
+		t.Row(fmt.Sprintf("%s:%d", m.Topic, m.Partition), brokerNames(m.To), orDash(m.WaitsFor))
+	}
+	return t.Flush()
+}
+
 // WriteClusterDescription prints the totals, the quorum, the nodes and, if requested, the unhealthy partitions.
-func WriteClusterDescription(w io.Writer, c *ClusterDescription) error {
+func WriteClusterDescription(w io.Writer, c *operations.ClusterDescription) error {
 	t := NewTableWriter(w)
 	t.Row("cluster", orDash(c.ID))
 	controller := orNone(c.Controller)
@@ -20,16 +39,16 @@ func WriteClusterDescription(w io.Writer, c *ClusterDescription) error {
 	t.Row("topics", n.Topics)
 	size := fmt.Sprintf("%d bytes", n.Bytes)
 	if IsTerminal(w) {
-		size = FormatBytes(n.Bytes)
+		size = operations.FormatBytes(n.Bytes)
 	}
 	t.Row("partitions", fmt.Sprintf("%d, %d replicas, %s", n.Partitions, n.Replicas, size))
-	for _, problem := range Troubles {
-		t.Row(problem, *n.of(problem))
+	for _, problem := range operations.Troubles {
+		t.Row(problem, *n.Counter(problem))
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, write := range []func(io.Writer, *ClusterDescription) error{writeQuorum, writeNodes, writeClusterMoves, writeUnhealthy} {
+	for _, write := range []func(io.Writer, *operations.ClusterDescription) error{writeQuorum, writeNodes, writeClusterMoves, writeUnhealthy} {
 		if err := write(w, c); err != nil {
 			return err
 		}
@@ -37,7 +56,7 @@ func WriteClusterDescription(w io.Writer, c *ClusterDescription) error {
 	return nil
 }
 
-func writeQuorum(w io.Writer, c *ClusterDescription) error {
+func writeQuorum(w io.Writer, c *operations.ClusterDescription) error {
 	if c.Quorum == nil {
 		return nil
 	}
@@ -54,7 +73,7 @@ func writeQuorum(w io.Writer, c *ClusterDescription) error {
 	return t.Flush()
 }
 
-func quorumMemberStatus(m *QuorumMember) string {
+func quorumMemberStatus(m *operations.QuorumMember) string {
 	switch {
 	case m.Leader:
 		return "leader"
@@ -71,7 +90,7 @@ func timeCell(t *time.Time) string {
 	return t.Format("2006-01-02T15:04:05.000Z07:00")
 }
 
-func writeNodes(w io.Writer, c *ClusterDescription) error {
+func writeNodes(w io.Writer, c *operations.ClusterDescription) error {
 	fmt.Fprintln(w)
 	t := NewTableWriter(w, "NODE", "ADDRESS", "RACK", "ROLES", "STATE", "LEADERS", "REPLICAS", "BYTES", "FREE", "DISK", "VERSION")
 	for i := range c.Nodes {
@@ -82,8 +101,8 @@ func writeNodes(w io.Writer, c *ClusterDescription) error {
 	return t.Flush()
 }
 
-func writeUnhealthy(w io.Writer, c *ClusterDescription) error {
-	if !c.options.Partitions {
+func writeUnhealthy(w io.Writer, c *operations.ClusterDescription) error {
+	if !c.Options.Partitions {
 		return nil
 	}
 	fmt.Fprintln(w)
@@ -98,7 +117,7 @@ func writeUnhealthy(w io.Writer, c *ClusterDescription) error {
 		if p.MinISR > 0 {
 			minISR = fmt.Sprint(p.MinISR)
 		}
-		t.Row(p.Topic, p.Partition, orNone(p.Leader), joinInts(p.Replicas), orDash(joinInts(p.ISR)), minISR, strings.Join(p.Troubles, ", "))
+		t.Row(p.Topic, p.Partition, orNone(p.Leader), operations.JoinInts(p.Replicas), orDash(operations.JoinInts(p.ISR)), minISR, strings.Join(p.Troubles, ", "))
 	}
 	return t.Flush()
 }

@@ -8,19 +8,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
-func alter(t *testing.T, target Target, r ConfigResource, op ConfigOp, args ...string) (*AlteredConfigs, error) {
+func alter(t *testing.T, target operations.Target, r operations.ConfigResource, op operations.ConfigOp, args ...string) (*operations.AlteredConfigs, error) {
 	t.Helper()
-	changes, err := ParseConfigChanges(op, args)
+	changes, err := operations.ParseConfigChanges(op, args)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return AlterConfigs(t.Context(), target, AlterConfigsOptions{Resource: r, Changes: changes})
+	return operations.AlterConfigs(t.Context(), target, operations.AlterConfigsOptions{Resource: r, Changes: changes})
 }
 
-func mustAlter(t *testing.T, target Target, r ConfigResource, op ConfigOp, args ...string) {
+func mustAlter(t *testing.T, target operations.Target, r operations.ConfigResource, op operations.ConfigOp, args ...string) {
 	t.Helper()
 	if _, err := alter(t, target, r, op, args...); err != nil {
 		t.Fatal(err)
@@ -28,9 +29,9 @@ func mustAlter(t *testing.T, target Target, r ConfigResource, op ConfigOp, args 
 }
 
 // overrides returns the topic configs that describe shows by default, as key=value.
-func overrides(t *testing.T, target Target, topic string) string {
+func overrides(t *testing.T, target operations.Target, topic string) string {
 	t.Helper()
-	list, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "topic", Names: []string{topic}})
+	list, err := operations.DescribeConfigs(t.Context(), target, operations.DescribeConfigsOptions{Kind: "topic", Names: []string{topic}})
 	if err != nil || len(list) != 1 {
 		t.Fatalf("%+v, %v", list, err)
 	}
@@ -45,12 +46,12 @@ func overrides(t *testing.T, target Target, topic string) string {
 
 func TestPropertiesAreSetChangedAndUnset(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
-	a := ConfigResource{"topic", "a"}
-	mustAlter(t, target, a, ConfigSet, "retention.ms=1000", "cleanup.policy=delete")
+	a := operations.ConfigResource{Kind: "topic", Name: "a"}
+	mustAlter(t, target, a, operations.ConfigSet, "retention.ms=1000", "cleanup.policy=delete")
 	if got := overrides(t, target, "a"); got != "cleanup.policy=delete retention.ms=1000" {
 		t.Errorf("set: %s", got)
 	}
-	altered, err := alter(t, target, a, ConfigAppend, "cleanup.policy=compact")
+	altered, err := alter(t, target, a, operations.ConfigAppend, "cleanup.policy=compact")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,15 +60,15 @@ func TestPropertiesAreSetChangedAndUnset(t *testing.T) {
 	KEY             CHANGE  VALUE    BEFORE
 	cleanup.policy  append  compact  delete
 	`)
-	mustAlter(t, target, a, ConfigSubtract, "cleanup.policy=delete")
-	mustAlter(t, target, a, ConfigUnset, "retention.ms")
+	mustAlter(t, target, a, operations.ConfigSubtract, "cleanup.policy=delete")
+	mustAlter(t, target, a, operations.ConfigUnset, "retention.ms")
 	if got := overrides(t, target, "a"); got != "cleanup.policy=compact" {
 		t.Errorf("unset: %s", got)
 	}
-	if _, err := alter(t, target, a, ConfigUnset, "retention.sm"); err == nil || !strings.Contains(err.Error(), `unknown property "retention.sm"`) {
+	if _, err := alter(t, target, a, operations.ConfigUnset, "retention.sm"); err == nil || !strings.Contains(err.Error(), `unknown property "retention.sm"`) {
 		t.Errorf("a property that doesn't exist: %v", err)
 	}
-	_, err = alter(t, target, ConfigResource{"topic", "nope"}, ConfigSet, "retention.ms=1")
+	_, err = alter(t, target, operations.ConfigResource{Kind: "topic", Name: "nope"}, operations.ConfigSet, "retention.ms=1")
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) || !strings.Contains(err.Error(), "topic nope") {
 		t.Errorf("a topic that is not there: %v", err)
 	}
@@ -75,11 +76,11 @@ func TestPropertiesAreSetChangedAndUnset(t *testing.T) {
 
 func TestADryRunChangesNoProperty(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
-	changes, err := ParseConfigChanges(ConfigSet, []string{"retention.ms=1000"})
+	changes, err := operations.ParseConfigChanges(operations.ConfigSet, []string{"retention.ms=1000"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	altered, err := AlterConfigs(t.Context(), target, AlterConfigsOptions{Resource: ConfigResource{"topic", "a"}, Changes: changes, DryRun: true})
+	altered, err := operations.AlterConfigs(t.Context(), target, operations.AlterConfigsOptions{Resource: operations.ConfigResource{Kind: "topic", Name: "a"}, Changes: changes, DryRun: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,8 +96,8 @@ func TestADryRunChangesNoProperty(t *testing.T) {
 
 func TestOnlyNonDefaultConfigsAreDescribed(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "b", "a"))
-	mustAlter(t, target, ConfigResource{"topic", "a"}, ConfigSet, "retention.ms=1000")
-	list, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "topics"})
+	mustAlter(t, target, operations.ConfigResource{Kind: "topic", Name: "a"}, operations.ConfigSet, "retention.ms=1000")
+	list, err := operations.DescribeConfigs(t.Context(), target, operations.DescribeConfigsOptions{Kind: "topics"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +109,7 @@ func TestOnlyNonDefaultConfigsAreDescribed(t *testing.T) {
 	topic b
 	nothing differs from the defaults
 	`)
-	all, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "topic", Names: []string{"a", "nope"}, All: true, Verbose: true})
+	all, err := operations.DescribeConfigs(t.Context(), target, operations.DescribeConfigsOptions{Kind: "topic", Names: []string{"a", "nope"}, All: true, Verbose: true})
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) || len(all) != 1 || len(all[0].Configs) < 5 {
 		t.Fatalf("%+v, %v", all, err)
 	}
@@ -119,9 +120,9 @@ func TestOnlyNonDefaultConfigsAreDescribed(t *testing.T) {
 
 func TestConfigurationsAreCompared(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a", "b"))
-	mustAlter(t, target, ConfigResource{"topic", "a"}, ConfigSet, "retention.ms=1000", "cleanup.policy=compact")
-	mustAlter(t, target, ConfigResource{"topic", "b"}, ConfigSet, "retention.ms=1000", "segment.ms=5000")
-	diff, err := DiffConfigs(t.Context(), target, ConfigResource{"topic", "a"}, ConfigResource{"topic", "b"})
+	mustAlter(t, target, operations.ConfigResource{Kind: "topic", Name: "a"}, operations.ConfigSet, "retention.ms=1000", "cleanup.policy=compact")
+	mustAlter(t, target, operations.ConfigResource{Kind: "topic", Name: "b"}, operations.ConfigSet, "retention.ms=1000", "segment.ms=5000")
+	diff, err := operations.DiffConfigs(t.Context(), target, operations.ConfigResource{Kind: "topic", Name: "a"}, operations.ConfigResource{Kind: "topic", Name: "b"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,77 +130,9 @@ func TestConfigurationsAreCompared(t *testing.T) {
 		!strings.Contains(got, "cleanup.policy  compact  ") || !strings.Contains(got, "segment.ms      ") {
 		t.Errorf("got\n%s", got)
 	}
-	_, err = DiffConfigs(t.Context(), target, ConfigResource{"topic", "a"}, ConfigResource{"topic", "a"})
+	_, err = operations.DiffConfigs(t.Context(), target, operations.ConfigResource{Kind: "topic", Name: "a"}, operations.ConfigResource{Kind: "topic", Name: "a"})
 	if !isUsage(err) {
 		t.Errorf("the same twice: %v", err)
-	}
-}
-
-func TestDefaultsComeFromTheLastSynonym(t *testing.T) {
-	set, def, own := kmsg.ConfigSourceDynamicTopicConfig, kmsg.ConfigSourceDefaultConfig, "5"
-	entry := func(name string, value *string, source kmsg.ConfigSource, sensitive bool, synonyms ...string) configEntry {
-		e := kmsg.NewDescribeConfigsResponseResourceConfig()
-		e.Name, e.Value, e.Source, e.IsSensitive = name, value, source, sensitive
-		for _, s := range synonyms {
-			y := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
-			y.Name, y.Value, y.Source = name, &s, def
-			e.ConfigSynonyms = append(e.ConfigSynonyms, y)
-		}
-		return e
-	}
-	diff := diffDefaults(ConfigResource{"topic", "a"}, []configEntry{
-		entry("as.by.default", &own, def, false, "5"),
-		entry("differs", &own, set, false, "7"),
-		entry("hidden", nil, set, true, "7"),
-		entry("hidden.default", nil, def, true),
-		entry("no.default", &own, set, false),
-		entry("set.to.default", &own, set, false, "5"),
-	})
-	golden(t, table(t, WithTable(diff, WriteConfigDiff)), `
-	KEY         topic a   default
-	differs     5         7
-	hidden      (hidden)  7
-	no.default  5         -
-	`)
-	golden(t, table(t, WithTable(diffDefaults(ConfigResource{Kind: "broker"}, nil), WriteConfigDiff)), "broker default and default do not differ\n")
-}
-
-func TestResourcesHaveKindsAndNames(t *testing.T) {
-	for _, good := range [][3]string{
-		{"topic", "a", "topic a"}, {"brokers", "1", "broker 1"}, {"broker", "", "broker default"},
-		{"client-metrics", "m", "client-metrics m"}, {"groups", "g", "group g"}, {"broker-loggers", "1", "broker-logger 1"},
-	} {
-		if r, err := ParseConfigResource(good[0], good[1]); err != nil || r.String() != good[2] {
-			t.Errorf("%v: got %v, %v", good, r, err)
-		}
-	}
-	for _, bad := range [][2]string{{"topic", ""}, {"broker", "x"}, {"broker", "-1"}, {"broker-logger", ""}, {"thing", "a"}, {"group", ""}} {
-		if r, err := ParseConfigResource(bad[0], bad[1]); !isUsage(err) {
-			t.Errorf("%v: got %v, %v, want a usage error", bad, r, err)
-		}
-	}
-	for _, o := range []DescribeConfigsOptions{
-		{Kind: "thing"}, {Kind: "topic", Default: true}, {Kind: "broker", Default: true, Names: []string{"1"}}, {Kind: "broker", Names: []string{"x"}},
-	} {
-		if _, err := DescribeConfigs(t.Context(), Target{}, o); !isUsage(err) {
-			t.Errorf("%+v: %v", o, err)
-		}
-	}
-	for _, c := range []struct {
-		op   ConfigOp
-		args []string
-	}{{ConfigSet, []string{"a"}}, {ConfigSet, []string{"=1"}}, {ConfigSet, []string{"a=1", "a=2"}}, {ConfigUnset, []string{"a=1"}}, {ConfigUnset, []string{""}}} {
-		if _, err := ParseConfigChanges(c.op, c.args); !isUsage(err) {
-			t.Errorf("%s %q: %v", c.op, c.args, err)
-		}
-	}
-}
-
-func TestConfigErrorNamesUnknownBroker(t *testing.T) {
-	target := fake(t)
-	list, err := DescribeConfigs(t.Context(), target, DescribeConfigsOptions{Kind: "broker", Names: []string{"0", "77"}})
-	if len(list) != 1 || err == nil || !strings.Contains(err.Error(), "describe configs of broker 77: ") {
-		t.Errorf("%+v, %v", list, err)
 	}
 }
 

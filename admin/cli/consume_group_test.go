@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // runningMember is ConsumeGroup in a goroutine, whose lines are read one by one.
@@ -23,7 +25,7 @@ type runningMember struct {
 	ended chan error
 }
 
-func startMember(ctx context.Context, t *testing.T, target Target, o ConsumeGroupOptions) *runningMember {
+func startMember(ctx context.Context, t *testing.T, target operations.Target, o ConsumeGroupOptions) *runningMember {
 	t.Helper()
 	o = memberOptions(o)
 	r, w := io.Pipe()
@@ -54,7 +56,7 @@ func (m *runningMember) line(t *testing.T) string {
 func (m *runningMember) end() error { return <-m.ended }
 
 // consumeGroup runs a member to its end and returns what it printed.
-func consumeGroup(t *testing.T, target Target, o ConsumeGroupOptions) string {
+func consumeGroup(t *testing.T, target operations.Target, o ConsumeGroupOptions) string {
 	t.Helper()
 	o = memberOptions(o)
 	var out bytes.Buffer
@@ -64,9 +66,9 @@ func consumeGroup(t *testing.T, target Target, o ConsumeGroupOptions) string {
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
-func committed(t *testing.T, target Target, group string) []GroupPartition {
+func committed(t *testing.T, target operations.Target, group string) []operations.GroupPartition {
 	t.Helper()
-	list, err := DescribeGroups(t.Context(), target, DescribeGroupsOptions{Groups: []string{group}, View: GroupOffsets})
+	list, err := operations.DescribeGroups(t.Context(), target, operations.DescribeGroupsOptions{Groups: []string{group}, View: operations.GroupOffsets})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +78,7 @@ func committed(t *testing.T, target Target, group string) []GroupPartition {
 func TestAMemberCommitsWhatItPrintedAndNothingElse(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 10)
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ReadOptions: ReadOptions{Count: 4}}
+	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ReadOptions: operations.ReadOptions{Count: 4}}
 	if got := consumeGroup(t, target, o); got != "0 1 2 3" {
 		t.Errorf("first: %q", got)
 	}
@@ -124,11 +126,11 @@ func TestAMemberReadsSeveralTopics(t *testing.T) {
 func TestMemberCanStartAtLatestOffset(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 5)
-	latest, err := ParseStart("latest")
+	latest, err := operations.ParseStart("latest")
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ReadOptions: ReadOptions{Start: latest, UntilEnd: true}}
+	o := ConsumeGroupOptions{Group: "g", Topics: []string{"a"}, ReadOptions: operations.ReadOptions{Start: latest, UntilEnd: true}}
 	if got := consumeGroup(t, target, o); got != "" {
 		t.Errorf("got %q", got)
 	}
@@ -148,7 +150,7 @@ func TestAnInterruptCommitsAndLeaves(t *testing.T) {
 	if err := m.end(); err != nil {
 		t.Fatal(err)
 	}
-	list, err := DescribeGroups(t.Context(), target, DescribeGroupsOptions{Groups: []string{"g"}, View: GroupOffsets})
+	list, err := operations.DescribeGroups(t.Context(), target, operations.DescribeGroupsOptions{Groups: []string{"g"}, View: operations.GroupOffsets})
 	if err != nil || list[0].State != "Empty" || *list[0].Partitions[0].Committed != 3 {
 		t.Errorf("%+v, %v", list, err)
 	}
@@ -156,7 +158,7 @@ func TestAnInterruptCommitsAndLeaves(t *testing.T) {
 
 func TestInvalidMemberOptionsAreRejected(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
-	offset, err := ParseStart("7")
+	offset, err := operations.ParseStart("7")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +166,7 @@ func TestInvalidMemberOptionsAreRejected(t *testing.T) {
 		"assignor": {Group: "g", Topics: []string{"a"}, Assignor: "x"},
 		"no topic": {Group: "g"},
 		"no group": {Topics: []string{"a"}},
-		"start":    {Group: "g", Topics: []string{"a"}, ReadOptions: ReadOptions{Start: offset}},
+		"start":    {Group: "g", Topics: []string{"a"}, ReadOptions: operations.ReadOptions{Start: offset}},
 	} {
 		if _, err := ConsumeGroup(t.Context(), target, o, io.Discard); !isUsage(err) {
 			t.Errorf("%s: got %v, want a usage error", name, err)

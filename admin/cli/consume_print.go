@@ -8,6 +8,8 @@ import (
 	"io"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // PrintOptions specify how to print records.
@@ -26,51 +28,51 @@ type PrintOptions struct {
 
 // ConsumeOptions specify which records to read and how to print them.
 type ConsumeOptions struct {
-	ReadOptions
+	operations.ReadOptions
 	PrintOptions
 }
 
 // NewConsumeOptions returns the defaults: all records, old and new, with one value in each line.
 func NewConsumeOptions(topic string) ConsumeOptions {
 	return ConsumeOptions{
-		ReadOptions:  NewReadOptions(topic),
+		ReadOptions:  operations.NewReadOptions(topic),
 		PrintOptions: PrintOptions{Output: Text, Template: `%s\n`, KeyEncoding: String, ValueEncoding: String},
 	}
 }
 
 // ConsumeGroupOptions specify how to read as a member of a group, and how to print the records.
 type ConsumeGroupOptions struct {
-	MemberOptions
+	operations.MemberOptions
 	PrintOptions
 }
 
 // Consume prints records to out. See ReadRecords.
-func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (ConsumeSummary, error) {
+func Consume(ctx context.Context, t operations.Target, o ConsumeOptions, out io.Writer) (operations.ConsumeSummary, error) {
 	printer, err := newRecordPrinter(o.PrintOptions, out)
 	if err != nil {
-		return ConsumeSummary{}, err
+		return operations.ConsumeSummary{}, err
 	}
-	return ReadRecords(ctx, t, o.ReadOptions, printer)
+	return operations.ReadRecords(ctx, t, o.ReadOptions, printer)
 }
 
 // ConsumeGroup prints records to out as a member of a group. See ReadAsMember.
-func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.Writer) (ConsumeSummary, error) {
+func ConsumeGroup(ctx context.Context, t operations.Target, o ConsumeGroupOptions, out io.Writer) (operations.ConsumeSummary, error) {
 	o.topicColumn = len(o.Topics) > 1
 	printer, err := newRecordPrinter(o.PrintOptions, out)
 	if err != nil {
-		return ConsumeSummary{}, err
+		return operations.ConsumeSummary{}, err
 	}
-	return ReadAsMember(ctx, t, o.MemberOptions, printer)
+	return operations.ReadAsMember(ctx, t, o.MemberOptions, printer)
 }
 
 // ConsumeShare prints records to out as a member of a share group. See ReadAsSharer.
-func ConsumeShare(ctx context.Context, t Target, o ConsumeGroupOptions, out io.Writer) (ConsumeSummary, error) {
+func ConsumeShare(ctx context.Context, t operations.Target, o ConsumeGroupOptions, out io.Writer) (operations.ConsumeSummary, error) {
 	o.topicColumn = len(o.Topics) > 1
 	printer, err := newRecordPrinter(o.PrintOptions, out)
 	if err != nil {
-		return ConsumeSummary{}, err
+		return operations.ConsumeSummary{}, err
 	}
-	return ReadAsSharer(ctx, t, o.MemberOptions, printer)
+	return operations.ReadAsSharer(ctx, t, o.MemberOptions, printer)
 }
 
 // recordPrinter writes records in one of the formats.
@@ -113,7 +115,7 @@ func (p *recordPrinter) Record(r *kgo.Record) error {
 	p.o.Progress.Add(1)
 	switch p.o.Output {
 	case JSON:
-		return WriteJSON(p.out, newJSONRecord(r, p.o.KeyEncoding, p.o.ValueEncoding), "")
+		return operations.WriteJSON(p.out, newJSONRecord(r, p.o.KeyEncoding, p.o.ValueEncoding), "")
 	case YAML:
 		if _, err := p.out.WriteString("---\n"); err != nil {
 			return err

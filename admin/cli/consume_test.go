@@ -10,11 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func sorted(s string) string {
@@ -24,7 +25,7 @@ func sorted(s string) string {
 }
 
 // numbered writes n lines, counted from 0, to one partition each a millisecond apart.
-func numbered(t *testing.T, target Target, topic string, partition, n int) {
+func numbered(t *testing.T, target operations.Target, topic string, partition, n int) {
 	t.Helper()
 	var in strings.Builder
 	for i := range n {
@@ -45,9 +46,9 @@ func TestConsumeStartsAtRequestedPosition(t *testing.T) {
 		o := NewConsumeOptions("a")
 		var err error
 		if ts, ok := strings.CutPrefix(start, "@"); ok {
-			o.Start, err = StartAtTime(ts, time.Now())
+			o.Start, err = operations.StartAtTime(ts, time.Now())
 		} else {
-			o.Start, err = ParseStart(start)
+			o.Start, err = operations.ParseStart(start)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -69,10 +70,10 @@ func TestConsumeUntilTimeComparesEachRecord(t *testing.T) {
 	numbered(t, target, "a", 0, 10)
 	o := NewConsumeOptions("a")
 	var err error
-	if o.Start, err = StartAtTime("1970-01-01T00:00:01.003Z", time.Now()); err != nil {
+	if o.Start, err = operations.StartAtTime("1970-01-01T00:00:01.003Z", time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if o.End, err = ParseEnd("1970-01-01T00:00:01.004Z", time.Now()); err != nil {
+	if o.End, err = operations.ParseEnd("1970-01-01T00:00:01.004Z", time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if got := consume(t, target, o); got != "3\n4\n3\n4\n" {
@@ -83,7 +84,7 @@ func TestConsumeUntilTimeComparesEachRecord(t *testing.T) {
 func TestConsumeAtPositionsNeedsNoOffsetLookup(t *testing.T) {
 	cluster := kfake.MustCluster(kfake.SeedTopics(2, "a"))
 	defer cluster.Close()
-	target := Target{Bootstrap: cluster.ListenAddrs()}
+	target := operations.Target{Bootstrap: cluster.ListenAddrs()}
 	numbered(t, target, "a", 0, 3)
 	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: "a", Err: kerr.LeaderNotAvailable, Count: -1})
 	o := NewConsumeOptions("a")
@@ -104,7 +105,7 @@ func TestConsumeReadsSelectedPartitions(t *testing.T) {
 		o := NewConsumeOptions("a")
 		o.Template = `%p\n`
 		var err error
-		if o.Partitions, err = ParsePartitions([]string{list}); err != nil {
+		if o.Partitions, err = operations.ParsePartitions([]string{list}); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.ReplaceAll(sorted(consume(t, target, o)), "\n", " "); got != want {
@@ -166,7 +167,7 @@ func TestConsumeErrorsNameTheCause(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 3)
 	_, err := Consume(t.Context(), target, NewConsumeOptions("nope"), &bytes.Buffer{})
-	if !errors.Is(err, kerr.UnknownTopicOrPartition) || !strings.HasPrefix(Explain(err), "consume nope: UNKNOWN_TOPIC_OR_PARTITION") {
+	if !errors.Is(err, kerr.UnknownTopicOrPartition) || !strings.HasPrefix(operations.Explain(err), "consume nope: UNKNOWN_TOPIC_OR_PARTITION") {
 		t.Errorf("unknown topic: %v", err)
 	}
 	o := NewConsumeOptions("a")
@@ -175,48 +176,14 @@ func TestConsumeErrorsNameTheCause(t *testing.T) {
 		t.Errorf("unknown partition: %v", err)
 	}
 	o = NewConsumeOptions("a")
-	o.Start, _ = ParseStart("9")
+	o.Start, _ = operations.ParseStart("9")
 	if _, err := Consume(t.Context(), target, o, &bytes.Buffer{}); err == nil || !strings.Contains(err.Error(), "offset 9 is out of range (log start 0, end 3)") {
 		t.Errorf("offset out of range: %v", err)
 	}
 	o = NewConsumeOptions("a")
 	o.Template = "%y"
-	if _, err := Consume(t.Context(), Target{}, o, &bytes.Buffer{}); !isUsage(err) {
+	if _, err := Consume(t.Context(), operations.Target{}, o, &bytes.Buffer{}); !isUsage(err) {
 		t.Errorf("unknown token: %v", err)
-	}
-}
-
-func TestMalformedOffsetsPartitionsAndTimesAreUsageErrors(t *testing.T) {
-	for _, s := range []string{"", "first", "1.5", "--3", "99999999999999999999"} {
-		if _, err := ParseStart(s); !isUsage(err) {
-			t.Errorf("offset %q: got %v", s, err)
-		}
-	}
-	for _, s := range []string{"x", "-1", "3-1", "1-", "0-99999999", "1.5"} {
-		if _, err := ParsePartitions([]string{s}); !isUsage(err) {
-			t.Errorf("partition %q: got %v", s, err)
-		}
-	}
-	for _, s := range []string{"", "yesterday", "-5", "-5m"} {
-		if _, err := StartAtTime(s, time.Now()); !isUsage(err) {
-			t.Errorf("time %q: got %v", s, err)
-		}
-	}
-}
-
-func TestTimesAreReadInEveryNotation(t *testing.T) {
-	now := time.UnixMilli(1_700_000_000_000)
-	for s, want := range map[string]int64{
-		"1700000000000":               1_700_000_000_000,
-		"2023-11-14T22:13:20Z":        1_700_000_000_000,
-		"2023-11-14T23:13:20.5+01:00": 1_700_000_000_500,
-		"15m":                         1_700_000_000_000 - 15*60_000,
-		"1h30m":                       1_700_000_000_000 - 90*60_000,
-		now.Local().Format("2006-01-02T15:04:05"): 1_700_000_000_000,
-	} {
-		if got, err := parseTime(s, now); err != nil || got.UnixMilli() != want {
-			t.Errorf("%s: got %d, %v, want %d", s, got.UnixMilli(), err, want)
-		}
 	}
 }
 
@@ -320,7 +287,7 @@ func TestASinkIsFlushedAgainSoonAfterTheLastRecord(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	numbered(t, target, "a", 0, 3)
 	o, s := NewConsumeOptions("a"), &holdingSink{}
-	if _, err := ReadRecords(t.Context(), target, o.ReadOptions, s); !errors.Is(err, errFlushedAgain) {
+	if _, err := operations.ReadRecords(t.Context(), target, o.ReadOptions, s); !errors.Is(err, errFlushedAgain) {
 		t.Fatal(err)
 	}
 }
@@ -331,23 +298,11 @@ func TestConsumeStopsAfterTheEndOffset(t *testing.T) {
 	for end, want := range map[string]string{"1": "0\n1\n", "9223372036854775807": "0\n1\n2\n"} {
 		o := NewConsumeOptions("a")
 		var err error
-		if o.End, err = ParseEnd(end, time.Now()); err != nil {
+		if o.End, err = operations.ParseEnd(end, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		if got := consume(t, target, o); got != want {
 			t.Errorf("end %s: got %q", end, got)
-		}
-	}
-}
-
-func TestRangesNeedOnlyTheirOwnLeaders(t *testing.T) {
-	list := func(context.Context, ...string) (kadm.ListedOffsets, error) {
-		return kadm.ListedOffsets{"a": {0: {}, 1: {Err: kerr.LeaderNotAvailable}}}, nil
-	}
-	for partition, want := range map[int32]error{0: nil, 1: kerr.LeaderNotAvailable} {
-		o := ReadOptions{Topic: "a", Ranges: map[int32]OffsetRange{partition: {End: NoEnd}}}
-		if _, err := listOffsets(t.Context(), o, list); !errors.Is(err, want) {
-			t.Errorf("partition %d: %v", partition, err)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // RecordFormat is the compiled form of consume's --format: the language of kcat.
@@ -39,13 +41,13 @@ func ParseRecordFormat(s string, key, value Encoding) (*RecordFormat, error) {
 			i++
 			part := formatTokens[s[i]]
 			if part == nil {
-				return nil, usagef("format: unknown token %%%c (allowed: %%s %%S %%R %%k %%K %%t %%p %%o %%T %%e %%h %%%%)", s[i])
+				return nil, operations.Usagef("format: unknown token %%%c (allowed: %%s %%S %%R %%k %%K %%t %%p %%o %%T %%e %%h %%%%)", s[i])
 			}
 			flush()
 			f.parts = append(f.parts, part)
 		case s[i] == '%':
 			if i++; i == len(s) {
-				return nil, usagef("format: ends with a single %%")
+				return nil, operations.Usagef("format: ends with a single %%")
 			}
 			text = append(text, '%')
 		case s[i] == '\\':
@@ -65,7 +67,7 @@ func ParseRecordFormat(s string, key, value Encoding) (*RecordFormat, error) {
 // escape parses the escape sequence at the start of s, and returns its byte and its length.
 func escape(s string) (b byte, n int, err error) {
 	if len(s) < 2 {
-		return 0, 0, usagef(`format: ends with a single \`)
+		return 0, 0, operations.Usagef(`format: ends with a single \`)
 	}
 	if i := strings.IndexByte(`nrt0\`, s[1]); i >= 0 {
 		return "\n\r\t\x00\\"[i], 2, nil
@@ -75,7 +77,7 @@ func escape(s string) (b byte, n int, err error) {
 			return byte(v), 4, nil
 		}
 	}
-	return 0, 0, usagef(`format: unknown escape %q (allowed: \n \r \t \0 \\ \xNN)`, s[:2])
+	return 0, 0, operations.Usagef(`format: unknown escape %q (allowed: \n \r \t \0 \\ \xNN)`, s[:2])
 }
 
 // Append appends the formatted record to dst.
@@ -88,7 +90,7 @@ func (f *RecordFormat) Append(dst []byte, r *kgo.Record) []byte {
 
 func (f *RecordFormat) text(dst []byte, e Encoding, b []byte) []byte {
 	if f.escape && e == String {
-		return appendEscaped(dst, string(b))
+		return operations.AppendEscaped(dst, string(b))
 	}
 	return e.encode(dst, b)
 }

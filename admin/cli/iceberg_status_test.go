@@ -1,17 +1,17 @@
 package cli
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
 func TestIcebergStatusPrintsNoMetricsForUnknownTables(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	list := IcebergTopics{
+	list := operations.IcebergTopics{
 		{Topic: "a", Mode: "schema", State: icebergstatus.Running, Table: "default.a", Records: 7, DeadLetters: 1, Bytes: 90, Lag: 2, LastCommit: at,
 			Location: "s3://lake/a", Gaps: []icebergstatus.Gap{{Kind: icebergstatus.Deleted, From: 3, To: 5, At: at}}},
 		{Topic: "b", Mode: "schema", State: icebergstatus.Unknown},
@@ -29,23 +29,5 @@ a      0          deleted  3             4            2026-01-02T03:04:05Z
 	var out strings.Builder
 	if err := WriteIcebergTopics(&out, list); err != nil || out.String() != want {
 		t.Errorf("%v\n%s", err, &out)
-	}
-}
-
-func TestIcebergStatusErrors(t *testing.T) {
-	for state, fails := range map[icebergstatus.State]bool{"starting": false, "running": false, "failing": true, "unknown": true, "of a newer release": true} {
-		if err := (IcebergTopics{{State: state}}).Err(); (err != nil) != fails {
-			t.Errorf("state %s: %v", state, err)
-		}
-	}
-	if (IcebergTopics{{State: icebergstatus.Running, MaintenanceError: "denied"}}).Err() == nil {
-		t.Error("failed maintenance is not an error")
-	}
-	if err := (IcebergTopics{{State: icebergstatus.Failing, Committer: 4}}).Err(); !strings.Contains(err.Error(), "broker 4") {
-		t.Errorf("the error does not name the committer: %v", err)
-	}
-	_, err := IcebergStatus(t.Context(), Target{Bootstrap: []string{"127.0.0.1:0"}}, IcebergStatusOptions{Topics: []string{""}})
-	if _, ok := errors.AsType[*UsageError](err); !ok {
-		t.Errorf("an empty name: %v", err)
 	}
 }

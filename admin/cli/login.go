@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"golang.org/x/oauth2"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/security/openid"
 )
 
@@ -46,7 +47,7 @@ type OIDC struct {
 }
 
 // StoredOIDC returns the login that a profile has put into s, or else the zero OIDC.
-func StoredOIDC(s SASL) OIDC {
+func StoredOIDC(s operations.SASL) OIDC {
 	login, _ := s.OIDC.(OIDC)
 	return login
 }
@@ -55,7 +56,7 @@ func StoredOIDC(s SASL) OIDC {
 func (o OIDC) Profile() string { return o.profile }
 
 func (o OIDC) discover(ctx context.Context) (*http.Client, *openid.Endpoints, error) {
-	trust, err := TLS{CA: o.CA}.Config()
+	trust, err := operations.TLS{CA: o.CA}.Config()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -141,7 +142,7 @@ func (o OIDC) Auth(ctx context.Context) (oauth.Auth, error) {
 		profile := p.Profiles[o.profile]
 		stored := StoredOIDC(profile.SASL)
 		if stored.Issuer != o.Issuer || stored.AccessToken == "" {
-			return LoginEndedError("not logged in")
+			return operations.LoginEndedError("not logged in")
 		}
 		if !time.Now().Before(stored.RefreshAt) {
 			stored, err = stored.refresh(context.WithoutCancel(ctx)) // a cancellation could lose the only valid refresh token
@@ -158,7 +159,7 @@ func (o OIDC) Auth(ctx context.Context) (oauth.Auth, error) {
 		p.Profiles[o.profile] = profile
 		return nil
 	})
-	if _, ended := errors.AsType[LoginEndedError](err); ended {
+	if _, ended := errors.AsType[operations.LoginEndedError](err); ended {
 		err = fmt.Errorf("%w: run streambus login --profile %s", err, o.profile)
 	}
 	return oauth.Auth{Token: token}, err
@@ -177,7 +178,7 @@ func (providerError) Temporary() bool { return true }
 // refresh returns o unchanged with an error.
 func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 	if o.RefreshToken == "" {
-		return o, LoginEndedError("the login has expired: the provider issued no refresh token")
+		return o, operations.LoginEndedError("the login has expired: the provider issued no refresh token")
 	}
 	timeout := providerTimeout
 	if time.Until(o.Expires) > providerTimeout {
@@ -191,7 +192,7 @@ func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 	}
 	token, err := o.config(endpoints).TokenSource(openid.WithClient(ctx, client), &oauth2.Token{RefreshToken: o.RefreshToken}).Token()
 	if openid.IsRejection(err) {
-		return o, LoginEndedError("the login has expired: " + openid.Describe(err, o.RefreshToken).Error())
+		return o, operations.LoginEndedError("the login has expired: " + openid.Describe(err, o.RefreshToken).Error())
 	}
 	if err != nil {
 		return o, providerError{openid.Redact(err)}
@@ -202,7 +203,7 @@ func (o OIDC) refresh(ctx context.Context) (OIDC, error) {
 // UpdateProfiles loads, changes and saves the file of profiles, while it excludes other updates.
 func UpdateProfiles(path string, change func(*Profiles) error) error {
 	if path == "" {
-		return usagef("cannot locate the profile file: specify --config-file")
+		return operations.Usagef("cannot locate the profile file: specify --config-file")
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

@@ -9,16 +9,12 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/streambus/streambus/internal/testing/testwait"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // startIssuer serves discovery, and passes the other requests to respond.
@@ -69,7 +65,7 @@ func TestOnlyARejectedRefreshEndsTheLogin(t *testing.T) {
 		})
 		login.RefreshToken = "refresh-secret"
 		_, err := login.refresh(t.Context())
-		_, ended := errors.AsType[LoginEndedError](err)
+		_, ended := errors.AsType[operations.LoginEndedError](err)
 		if err == nil || ended != c.ends || ended != strings.Contains(err.Error(), "no session") || strings.Contains(err.Error(), login.RefreshToken) {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -89,7 +85,7 @@ func TestValidTokenServesWhileTheProviderIsUnavailable(t *testing.T) {
 		file: filepath.Join(t.TempDir(), "profiles.yaml"), profile: "prod",
 	}
 	if err := UpdateProfiles(login.file, func(p *Profiles) error {
-		p.Profiles = map[string]Profile{login.profile: {SASL: SASL{OIDC: login}}}
+		p.Profiles = map[string]Profile{login.profile: {SASL: operations.SASL{OIDC: login}}}
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -101,39 +97,5 @@ func TestValidTokenServesWhileTheProviderIsUnavailable(t *testing.T) {
 	}
 	if requests.Load() > 1 {
 		t.Errorf("%d connections waited for the provider, want only the first", requests.Load())
-	}
-}
-
-func TestWatchEndsACommandOnlyIfItsLoginHasEnded(t *testing.T) {
-	rejected := kerr.SaslAuthenticationFailed
-	for _, c := range []struct {
-		connects []error // one for each rejectionGrace
-		want     string
-	}{
-		{[]error{LoginEndedError("not logged in")}, "not logged in"},
-		{[]error{rejected, rejected}, "rejected the token"},
-		{[]error{rejected, nil, rejected}, ""},
-		{[]error{errors.New("the provider is down"), errors.New("the provider is down")}, ""},
-	} {
-		testwait.Bubble(t, func(t *testing.T) {
-			ctx, target, finish := watchLogin(t.Context(), Target{SASL: SASL{Mechanism: "OAUTHBEARER", Password: "token"}})
-			client, err := kgo.NewClient(append(target.Options, kgo.DisableClientMetrics())...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			watch := reflect.ValueOf(client.OptValue(kgo.WithHooks)).Index(0).Interface().(kgo.HookBrokerConnect)
-			client.Close()
-			for _, err := range c.connects {
-				watch.OnBrokerConnect(kgo.BrokerMetadata{}, 0, nil, err)
-				time.Sleep(rejectionGrace)
-			}
-			stopped := ctx.Err() != nil
-			if err := finish(nil); stopped != (c.want != "") || (err != nil) != stopped || stopped && !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v: stopped = %v with %v, want %q", c.connects, stopped, err, c.want)
-			}
-			if err := finish(rejected); c.connects[0] == rejected && !strings.Contains(err.Error(), "rejected the token") {
-				t.Errorf("%v: a command that fails by itself reports %v", c.connects, err)
-			}
-		})
 	}
 }

@@ -2,13 +2,14 @@ package cli
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
 	"text/tabwriter"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // Format is how a read command prints.
@@ -31,7 +32,7 @@ func ParseFormat(s string, allowed ...Format) (Format, error) {
 		}
 		names[i] = string(f)
 	}
-	return "", usagef("unknown output format %q (allowed: %s)", s, strings.Join(names, ", "))
+	return "", operations.Usagef("unknown output format %q (allowed: %s)", s, strings.Join(names, ", "))
 }
 
 // Printable is data that can be printed as a table. JSON and YAML use its json tags.
@@ -61,7 +62,7 @@ func Print(w io.Writer, f Format, v Printable) error {
 	}
 	switch f {
 	case JSON:
-		return WriteJSON(w, data, "  ")
+		return operations.WriteJSON(w, data, "  ")
 	case YAML:
 		return writeYAML(w, data)
 	default:
@@ -69,18 +70,10 @@ func Print(w io.Writer, f Format, v Printable) error {
 	}
 }
 
-// WriteJSON writes v as JSON that is safe to print on a terminal. Without an indent, it is one line.
-func WriteJSON(w io.Writer, v any, indent string) error {
-	enc := json.NewEncoder(jsonEscaper{w})
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("", indent)
-	return enc.Encode(v)
-}
-
 // writeYAML converts v to JSON, which is valid YAML, and then to YAML. So the json tags name the fields of both formats.
 func writeYAML(w io.Writer, v any) error {
 	var buf bytes.Buffer
-	if err := WriteJSON(&buf, v, ""); err != nil {
+	if err := operations.WriteJSON(&buf, v, ""); err != nil {
 		return err
 	}
 	var node yaml.Node
@@ -126,7 +119,7 @@ func (t *TableWriter) Row(cells ...any) {
 		if i > 0 {
 			fmt.Fprint(t.tw, "\t")
 		}
-		fmt.Fprint(t.tw, EscapeControl(fmt.Sprint(c)))
+		fmt.Fprint(t.tw, operations.EscapeControl(fmt.Sprint(c)))
 	}
 	fmt.Fprintln(t.tw)
 }
@@ -145,12 +138,4 @@ func writeTables[T any](w io.Writer, list []T, write func(io.Writer, *T) error) 
 		}
 	}
 	return nil
-}
-
-func joinInts(list []int32) string {
-	parts := make([]string, len(list))
-	for i, v := range list {
-		parts[i] = fmt.Sprint(v)
-	}
-	return strings.Join(parts, ",")
 }

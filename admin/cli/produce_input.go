@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/textfile"
 )
 
@@ -30,7 +31,7 @@ var InputFormats = []string{string(InputLine), string(InputJSON)}
 
 // ProduceOptions specify the input and how to send it. Start from NewProduceOptions, which has the defaults.
 type ProduceOptions struct {
-	SendOptions // without a Topic, each record of the JSON input names its own
+	operations.SendOptions // without a Topic, each record of the JSON input names its own
 
 	Input        InputFormat
 	KeySeparator string   // for lines: separates key and value; empty: the whole line is the value
@@ -48,13 +49,13 @@ type ProduceOptions struct {
 
 // NewProduceOptions returns the defaults: each line is a value.
 func NewProduceOptions(topic string) ProduceOptions {
-	return ProduceOptions{SendOptions: NewSendOptions(topic), Input: InputLine, MaxLine: 64 << 20}
+	return ProduceOptions{SendOptions: operations.NewSendOptions(topic), Input: InputLine, MaxLine: 64 << 20}
 }
 
 // Produce reads records from in and sends them, until in or ctx ends. See ProduceRecords.
-func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*ProduceSummary, error) {
+func Produce(ctx context.Context, t operations.Target, o ProduceOptions, in io.Reader) (*operations.ProduceSummary, error) {
 	if o.Topic == "" && o.Input != InputJSON {
-		return nil, usagef("a topic is required unless the input is JSON")
+		return nil, operations.Usagef("a topic is required unless the input is JSON")
 	}
 	reader, err := newRecordReader(in, o)
 	if err != nil {
@@ -62,7 +63,7 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 	}
 	reader.warn = t.Warn
 	o.WarnOfCreation = true
-	return ProduceRecords(ctx, t, o.SendOptions, reader.next)
+	return operations.ProduceRecords(ctx, t, o.SendOptions, reader.next)
 }
 
 // recordReader converts input to records, one at a time, so that input of any size needs little memory. It is not safe for
@@ -80,7 +81,7 @@ type recordReader struct {
 }
 
 func newRecordReader(in io.Reader, o ProduceOptions) (*recordReader, error) {
-	pairs, err := parsePairs("header", o.Headers)
+	pairs, err := operations.ParsePairs("header", o.Headers)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func newRecordReader(in io.Reader, o ProduceOptions) (*recordReader, error) {
 		r.dec = json.NewDecoder(r.in)
 		r.dec.DisallowUnknownFields()
 	default:
-		return nil, unknownName("input format", string(o.Input), InputFormats)
+		return nil, operations.UnknownName("input format", string(o.Input), InputFormats)
 	}
 	return r, nil
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // readAll runs input through a reader and prints each record.
@@ -141,7 +143,7 @@ func TestInvalidProduceOptionsAreUsageErrors(t *testing.T) {
 	} {
 		o := NewProduceOptions("t")
 		change(&o)
-		if _, err := Produce(t.Context(), Target{}, o, strings.NewReader("")); !isUsage(err) {
+		if _, err := Produce(t.Context(), operations.Target{}, o, strings.NewReader("")); !isUsage(err) {
 			t.Errorf("%s: got %v, want a usage error", name, err)
 		}
 	}
@@ -176,8 +178,8 @@ func TestRecordsRoundTrip(t *testing.T) {
 func TestEveryCompressionAndPartitionerDelivers(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(3, "a"))
 	want := int64(0)
-	for _, codec := range Compressions {
-		for _, p := range Partitioners {
+	for _, codec := range operations.Compressions {
+		for _, p := range operations.Partitioners {
 			o := NewProduceOptions("a")
 			o.Compression, o.Partitioner, o.KeySeparator = codec, p, ":"
 			produce(t, target, o, "x:1\ny:2\n3\n")
@@ -207,8 +209,8 @@ func TestFailedRecordsAreCountedAndExplainedOnce(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	o := NewProduceOptions("a")
 	o.Partition = 5
-	var reports []ProducedRecord
-	o.PerRecord = func(r ProducedRecord) { reports = append(reports, r) }
+	var reports []operations.ProducedRecord
+	o.PerRecord = func(r operations.ProducedRecord) { reports = append(reports, r) }
 	s, err := Produce(t.Context(), target, o, strings.NewReader("x\ny\n"))
 	if err != nil || s.Failed != 2 || s.Records != 0 || len(s.Errors) != 1 {
 		t.Errorf("got %+v, %v", s, err)
@@ -222,7 +224,7 @@ func TestEveryRecordIsReportedWithItsOffset(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "a"))
 	o := NewProduceOptions("a")
 	var offsets []int64
-	o.PerRecord = func(r ProducedRecord) { offsets = append(offsets, r.Offset) }
+	o.PerRecord = func(r operations.ProducedRecord) { offsets = append(offsets, r.Offset) }
 	produce(t, target, o, "x\ny\nz\n")
 	if fmt.Sprint(offsets) != "[0 1 2]" {
 		t.Errorf("got %v", offsets)
@@ -236,7 +238,7 @@ func TestAnInterruptDeliversWhatWasRead(t *testing.T) {
 	defer out.Close()
 	o := NewProduceOptions("a")
 	o.Linger = 0
-	o.PerRecord = func(ProducedRecord) { cancel() }
+	o.PerRecord = func(operations.ProducedRecord) { cancel() }
 	go func() { _, _ = out.Write([]byte("x\n")) }() // the input then blocks forever
 	s, err := Produce(ctx, target, o, in)
 	if !errors.Is(err, context.Canceled) || s.Records != 1 {
@@ -256,7 +258,7 @@ func TestRecordsBeforeInvalidInputAreDelivered(t *testing.T) {
 
 func TestSummaryOfOneRecordIsSingular(t *testing.T) {
 	var table bytes.Buffer
-	if err := Print(&table, Table, WithTable(&ProduceSummary{Topic: "a", Records: 1, Bytes: 5}, WriteProduceSummary)); err != nil {
+	if err := Print(&table, Table, WithTable(&operations.ProduceSummary{Topic: "a", Records: 1, Bytes: 5}, WriteProduceSummary)); err != nil {
 		t.Fatal(err)
 	}
 	if got := table.String(); got != "1 record (5 B) in 0.00 s to a, 0 failed\n" {
@@ -265,7 +267,7 @@ func TestSummaryOfOneRecordIsSingular(t *testing.T) {
 }
 
 func TestSummariesPrintInEveryFormat(t *testing.T) {
-	s := &ProduceSummary{Topic: "a", Records: 2, Bytes: 1500, Partitions: []ProducedPartition{{Partition: 1, Records: 2, First: 5, Last: 6}}}
+	s := &operations.ProduceSummary{Topic: "a", Records: 2, Bytes: 1500, Partitions: []operations.ProducedPartition{{Partition: 1, Records: 2, First: 5, Last: 6}}}
 	var table, js, y bytes.Buffer
 	for f, w := range map[Format]*bytes.Buffer{Table: &table, JSON: &js, YAML: &y} {
 		if err := Print(w, f, WithTable(s, WriteProduceSummary)); err != nil {
@@ -275,7 +277,7 @@ func TestSummariesPrintInEveryFormat(t *testing.T) {
 	if got := table.String(); got != "2 records (1.5 kB) in 0.00 s to a, 0 failed\n" {
 		t.Errorf("table %q", got)
 	}
-	var back ProduceSummary
+	var back operations.ProduceSummary
 	if err := json.Unmarshal(js.Bytes(), &back); err != nil || back.Partitions[0].Last != 6 {
 		t.Errorf("json %s, %v", js.String(), err)
 	}

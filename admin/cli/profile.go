@@ -13,20 +13,21 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/security/mskiam"
 )
 
 // Profile has the addresses and credentials of a cluster. The file of profiles stores it under a name.
 type Profile struct {
-	Bootstrap []string `yaml:"bootstrap,flow,omitempty"`
-	ClientID  string   `yaml:"client-id,omitempty"`
-	TLS       TLS      `yaml:"tls,omitempty"`
-	SASL      SASL     `yaml:"sasl,omitempty"`
+	Bootstrap []string        `yaml:"bootstrap,flow,omitempty"`
+	ClientID  string          `yaml:"client-id,omitempty"`
+	TLS       operations.TLS  `yaml:"tls,omitempty"`
+	SASL      operations.SASL `yaml:"sasl,omitempty"`
 }
 
 // Target converts the profile to the form that commands take.
-func (p Profile) Target() Target {
-	return Target{Bootstrap: p.Bootstrap, ClientID: p.ClientID, TLS: p.TLS, SASL: p.SASL}
+func (p Profile) Target() operations.Target {
+	return operations.Target{Bootstrap: p.Bootstrap, ClientID: p.ClientID, TLS: p.TLS, SASL: p.SASL}
 }
 
 // Profiles is the content of the file.
@@ -84,7 +85,7 @@ func LoadProfiles(path string) (p *Profiles, warning string, err error) {
 		return nil, "", err
 	}
 	if len(text) > maxProfiles {
-		return nil, "", fmt.Errorf("%s: larger than %s, not a profile file", path, FormatBytes(maxProfiles))
+		return nil, "", fmt.Errorf("%s: larger than %s, not a profile file", path, operations.FormatBytes(maxProfiles))
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	dec.KnownFields(true)
@@ -94,7 +95,7 @@ func LoadProfiles(path string) (p *Profiles, warning string, err error) {
 		err = dec.Decode(&logins)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, "", &UsageError{fmt.Errorf("%s: %w", path, err)}
+		return nil, "", &operations.UsageError{Err: fmt.Errorf("%s: %w", path, err)}
 	}
 	if p.Profiles == nil {
 		p.Profiles = map[string]Profile{}
@@ -113,7 +114,7 @@ func LoadProfiles(path string) (p *Profiles, warning string, err error) {
 // Save replaces the file. Only its owner can read the new one.
 func (p *Profiles) Save() error {
 	if p.path == "" {
-		return usagef("cannot locate the profile file: specify --config-file")
+		return operations.Usagef("cannot locate the profile file: specify --config-file")
 	}
 	if err := os.MkdirAll(filepath.Dir(p.path), 0o700); err != nil {
 		return err
@@ -173,7 +174,7 @@ func (p *Profiles) Get(name string) (Profile, error) {
 	}
 	profile, ok := p.Profiles[name]
 	if !ok {
-		return Profile{}, usagef("profile %q not found in %s (available: %s)", name, p.path, strings.Join(p.Names(), ", "))
+		return Profile{}, operations.Usagef("profile %q not found in %s (available: %s)", name, p.path, strings.Join(p.Names(), ", "))
 	}
 	return profile, nil
 }
@@ -182,17 +183,17 @@ func (p *Profiles) Get(name string) (Profile, error) {
 func (p *Profiles) Put(name string, profile Profile, replace bool) error {
 	switch _, exists := p.Profiles[name]; {
 	case name == "" || strings.ContainsAny(name, " \t\n/"):
-		return usagef("invalid profile name %q", name)
+		return operations.Usagef("invalid profile name %q", name)
 	case exists && !replace:
-		return usagef("profile %q already exists: use --replace, or remove it first", name)
+		return operations.Usagef("profile %q already exists: use --replace, or remove it first", name)
 	}
 	if _, err := profile.Target().Addresses(); err != nil {
 		return err
 	}
-	if m := profile.SASL.Mechanism; m != "" && !slices.Contains(Mechanisms, strings.ToUpper(m)) {
-		return unknownName("SASL mechanism", m, Mechanisms)
+	if m := profile.SASL.Mechanism; m != "" && !slices.Contains(operations.Mechanisms, strings.ToUpper(m)) {
+		return operations.UnknownName("SASL mechanism", m, operations.Mechanisms)
 	}
-	if mskiam.Is(profile.SASL.Mechanism) || profile.SASL.AWS != (AWS{}) {
+	if mskiam.Is(profile.SASL.Mechanism) || profile.SASL.AWS != (operations.AWS{}) {
 		if _, err := profile.Target().Login(); err != nil { // it loads no credentials yet
 			return err
 		}
@@ -216,7 +217,7 @@ func (p *Profiles) Use(name string) error {
 // Remove deletes a profile.
 func (p *Profiles) Remove(name string) error {
 	if _, ok := p.Profiles[name]; !ok {
-		return usagef("profile %q not found in %s", name, p.path)
+		return operations.Usagef("profile %q not found in %s", name, p.path)
 	}
 	delete(p.Profiles, name)
 	if p.Current == name {

@@ -3,6 +3,8 @@ package cli
 import (
 	"io"
 	"strings"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // hidden is shown instead of a secret.
@@ -36,9 +38,9 @@ type ShownSASL struct {
 	Password     string `json:"password,omitempty"`
 	PasswordFile string `json:"passwordFile,omitempty"`
 
-	Kerberos Kerberos `json:"kerberos,omitzero"`
-	AWS      AWS      `json:"aws,omitzero"`
-	Issuer   string   `json:"issuer,omitempty"` // of streambus login
+	Kerberos operations.Kerberos `json:"kerberos,omitzero"`
+	AWS      operations.AWS      `json:"aws,omitzero"`
+	Issuer   string              `json:"issuer,omitempty"` // of streambus login
 }
 
 // Show returns a profile without its secrets.
@@ -47,20 +49,20 @@ func (p *Profiles) Show(name string) (*ShownProfile, error) {
 		name = p.Current
 	}
 	if name == "" {
-		return nil, usagef("no current profile: specify a name")
+		return nil, operations.Usagef("no current profile: specify a name")
 	}
 	profile, err := p.Get(name)
 	if err != nil {
 		return nil, err
 	}
 	s := &ShownProfile{Name: name, Current: name == p.Current, File: p.path, Bootstrap: profile.Bootstrap, ClientID: profile.ClientID}
-	if t := profile.TLS; t.wanted() {
+	if t := profile.TLS; t.InUse() {
 		s.TLS = &ShownTLS{CA: t.CA, Cert: t.Cert, Key: t.Key, ServerName: t.ServerName, Insecure: t.Insecure}
 	}
-	if l := profile.SASL; l != (SASL{}) {
+	if l := profile.SASL; l != (operations.SASL{}) {
 		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile, Kerberos: l.Kerberos, AWS: l.AWS, Issuer: StoredOIDC(l).Issuer}
 		if s.SASL.Mechanism == "" {
-			s.SASL.Mechanism = Mechanisms[0]
+			s.SASL.Mechanism = operations.Mechanisms[0]
 		}
 		if l.AWS.ExternalID != "" {
 			s.SASL.AWS.ExternalID = hidden

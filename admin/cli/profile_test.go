@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func profiles(t *testing.T, path string) *Profiles {
@@ -22,7 +24,7 @@ func profiles(t *testing.T, path string) *Profiles {
 func TestProfileFileIsReadableOnlyByOwner(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "config.yaml")
 	p := profiles(t, path)
-	secret := Profile{Bootstrap: []string{"a:1", "b:2"}, TLS: TLS{CA: "ca.pem"}, SASL: SASL{Mechanism: "scram-sha-512", User: "me", Password: "hush"}}
+	secret := Profile{Bootstrap: []string{"a:1", "b:2"}, TLS: operations.TLS{CA: "ca.pem"}, SASL: operations.SASL{Mechanism: "scram-sha-512", User: "me", Password: "hush"}}
 	if err := p.Put("prod", secret, false); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +54,7 @@ func TestOlderReleasesReadProfilesAfterLogin(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	login := OIDC{Issuer: "https://127.0.0.1:1", RefreshToken: "token", file: path, profile: "prod"}
 	p := profiles(t, path)
-	p.Profiles["prod"] = Profile{SASL: SASL{Mechanism: "OAUTHBEARER", OIDC: login}}
+	p.Profiles["prod"] = Profile{SASL: operations.SASL{Mechanism: "OAUTHBEARER", OIDC: login}}
 	if err := p.Save(); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +74,7 @@ func TestOlderReleasesReadProfilesAfterLogin(t *testing.T) {
 
 func TestSecretsAreNeverShown(t *testing.T) {
 	p := profiles(t, filepath.Join(t.TempDir(), "x"))
-	if err := p.Put("prod", Profile{Bootstrap: []string{"a:1"}, SASL: SASL{User: "me", Password: "hush"}}, false); err != nil {
+	if err := p.Put("prod", Profile{Bootstrap: []string{"a:1"}, SASL: operations.SASL{User: "me", Password: "hush"}}, false); err != nil {
 		t.Fatal(err)
 	}
 	shown, err := p.Show("")
@@ -103,7 +105,7 @@ func TestInvalidProfilesAreUsageErrors(t *testing.T) {
 		"empty name":    p.Put("", ok, false),
 		"blank in name": p.Put("a b", ok, false),
 		"no address":    p.Put("c", Profile{}, false),
-		"mechanism":     p.Put("d", Profile{Bootstrap: []string{"a:1"}, SASL: SASL{User: "u", Mechanism: "X"}}, false),
+		"mechanism":     p.Put("d", Profile{Bootstrap: []string{"a:1"}, SASL: operations.SASL{User: "u", Mechanism: "X"}}, false),
 		"use unknown":   p.Use("z"),
 		"remove":        p.Remove("z"),
 	} {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // Progress shows how much of a long task is done: as a bar on a terminal, and else as a line every few seconds. A nil Progress
@@ -145,7 +147,7 @@ func (p *Progress) line(now time.Time) string {
 
 func (p *Progress) amount(n int64) string {
 	if p.unit == "B" {
-		return FormatBytes(n)
+		return operations.FormatBytes(n)
 	}
 	return fmt.Sprintf("%d %s", n, p.unit)
 }

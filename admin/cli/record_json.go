@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
@@ -49,7 +50,7 @@ type jsonText string
 // UnmarshalJSON implements json.Unmarshaler. The decoder has checked the syntax of b.
 func (t *jsonText) UnmarshalJSON(b []byte) error {
 	if len(b) < 2 || b[0] != '"' {
-		return fmt.Errorf("%s is not a string", excerpt(string(b)))
+		return fmt.Errorf("%s is not a string", operations.Excerpt(string(b)))
 	}
 	const remedy = "encode the bytes as base64 and set the encoding field"
 	if !utf8.Valid(b) {
@@ -82,7 +83,7 @@ func ParseEncoding(s string) (Encoding, error) {
 	case String, Base64, Hex:
 		return e, nil
 	}
-	return "", unknownName("encoding", s, Encodings)
+	return "", operations.UnknownName("encoding", s, Encodings)
 }
 
 // encode appends b in the encoding e.

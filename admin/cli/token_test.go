@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // tokenServer handles delegation token requests, which kfake does not, as Kafka does for the user alice.
@@ -18,7 +20,7 @@ type tokenServer struct {
 	tokens []kmsg.DescribeDelegationTokenResponseTokenDetail
 }
 
-func fakeTokens(t *testing.T) (Target, *tokenServer) {
+func fakeTokens(t *testing.T) (operations.Target, *tokenServer) {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
@@ -39,7 +41,7 @@ func fakeTokens(t *testing.T) (Target, *tokenServer) {
 		resp := s.respond(req)
 		return resp, nil, resp != nil
 	})
-	return Target{Bootstrap: c.ListenAddrs(), Timeout: 10 * time.Second}, s
+	return operations.Target{Bootstrap: c.ListenAddrs(), Timeout: 10 * time.Second}, s
 }
 
 const dayMs = 86_400_000
@@ -110,7 +112,7 @@ func (s *tokenServer) change(hmac []byte, period int64) (int64, int16) {
 
 func TestTokensAreCreatedRenewedAndExpired(t *testing.T) {
 	target, s := fakeTokens(t)
-	created, err := CreateToken(t.Context(), target, CreateTokenOptions{Renewers: []string{"bob", "User:carol"}, MaxLifetime: time.Hour})
+	created, err := operations.CreateToken(t.Context(), target, operations.CreateTokenOptions{Renewers: []string{"bob", "User:carol"}, MaxLifetime: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,10 +120,10 @@ func TestTokensAreCreatedRenewedAndExpired(t *testing.T) {
 	TOKEN        OWNER       REQUESTER   RENEWERS             ISSUED                EXPIRES               LATEST                HMAC
 	token-alice  User:alice  User:alice  User:bob,User:carol  2023-11-14T22:13:20Z  2023-11-14T23:13:20Z  2023-11-14T23:13:20Z  `+base64.StdEncoding.EncodeToString([]byte("secret of alice"))+`
 	`)
-	if _, err := CreateToken(t.Context(), target, CreateTokenOptions{Owner: "dave"}); err != nil {
+	if _, err := operations.CreateToken(t.Context(), target, operations.CreateTokenOptions{Owner: "dave"}); err != nil {
 		t.Fatal(err)
 	}
-	list, err := ListTokens(t.Context(), target, ListTokensOptions{Owners: []string{"dave"}})
+	list, err := operations.ListTokens(t.Context(), target, operations.ListTokensOptions{Owners: []string{"dave"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,32 +131,26 @@ func TestTokensAreCreatedRenewedAndExpired(t *testing.T) {
 	TOKEN       OWNER      REQUESTER   RENEWERS  ISSUED                EXPIRES               LATEST
 	token-dave  User:dave  User:alice  -         2023-11-14T22:13:20Z  2023-11-15T22:13:20Z  2023-11-21T22:13:20Z
 	`)
-	if list, err := ListTokens(t.Context(), target, ListTokensOptions{Secret: true}); err != nil || len(list) != 2 || list[0].ID != "token-alice" || list[1].HMAC == "" {
+	if list, err := operations.ListTokens(t.Context(), target, operations.ListTokensOptions{Secret: true}); err != nil || len(list) != 2 || list[0].ID != "token-alice" || list[1].HMAC == "" {
 		t.Errorf("all: %+v, %v", list, err)
 	}
 
 	s.now += dayMs / 2
 	for period, want := range map[time.Duration]int64{0: s.now + dayMs, 48 * time.Hour: s.now + 2*dayMs} {
-		if renewed, err := RenewToken(t.Context(), target, "token-dave", period); err != nil || renewed[0].Expires.UnixMilli() != want {
+		if renewed, err := operations.RenewToken(t.Context(), target, "token-dave", period); err != nil || renewed[0].Expires.UnixMilli() != want {
 			t.Errorf("renewed for %v: %+v, %v", period, renewed, err)
 		}
 	}
-	if later, err := ExpireToken(t.Context(), target, "token-dave", time.Minute); err != nil || later[0].Expires.UnixMilli() != s.now+60_000 || len(s.tokens) != 2 {
+	if later, err := operations.ExpireToken(t.Context(), target, "token-dave", time.Minute); err != nil || later[0].Expires.UnixMilli() != s.now+60_000 || len(s.tokens) != 2 {
 		t.Errorf("expires soon: %+v, %v", later, err)
 	}
-	if ended, err := ExpireToken(t.Context(), target, "token-dave", 0); err != nil || ended[0].Expires.UnixMilli() != s.now || len(s.tokens) != 1 {
+	if ended, err := operations.ExpireToken(t.Context(), target, "token-dave", 0); err != nil || ended[0].Expires.UnixMilli() != s.now || len(s.tokens) != 1 {
 		t.Errorf("expired: %+v, %v", ended, err)
 	}
-	if _, err := RenewToken(t.Context(), target, "token-dave", 0); err == nil || !strings.Contains(err.Error(), "token token-dave not found") {
+	if _, err := operations.RenewToken(t.Context(), target, "token-dave", 0); err == nil || !strings.Contains(err.Error(), "token token-dave not found") {
 		t.Errorf("renewed after its end: %v", err)
 	}
-	if _, err := CreateToken(t.Context(), target, CreateTokenOptions{Owner: ":"}); !isUsage(err) {
+	if _, err := operations.CreateToken(t.Context(), target, operations.CreateTokenOptions{Owner: ":"}); !isUsage(err) {
 		t.Errorf("no owner: %v", err)
-	}
-}
-
-func TestAClusterWithoutTokensIsAnError(t *testing.T) {
-	if _, err := CreateToken(t.Context(), fake(t), CreateTokenOptions{}); err == nil || !strings.HasPrefix(err.Error(), "create token: ") {
-		t.Errorf("got %v", err)
 	}
 }

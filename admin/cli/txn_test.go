@@ -11,10 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // openTransaction leaves a transaction open that has one record in partition 0 of a topic.
-func openTransaction(t *testing.T, target Target, id, topic string) *kgo.Client {
+func openTransaction(t *testing.T, target operations.Target, id, topic string) *kgo.Client {
 	t.Helper()
 	client, err := target.Connect(t.Context(), kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic))
 	if err != nil {
@@ -37,10 +39,10 @@ func TestTransactionsAreListedAndDescribed(t *testing.T) {
 	if err := a.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	for want, o := range map[string]ListTransactionsOptions{
+	for want, o := range map[string]operations.ListTransactionsOptions{
 		"a Empty, b Ongoing": {}, "b Ongoing": {States: []string{"ongoing"}}, "a Empty": {Pattern: "a"}, "": {ProducerIDs: []int64{1 << 40}},
 	} {
-		list, err := ListTransactions(t.Context(), target, o)
+		list, err := operations.ListTransactions(t.Context(), target, o)
 		var got []string
 		for _, s := range list {
 			got = append(got, s.TransactionalID+" "+s.State)
@@ -49,13 +51,13 @@ func TestTransactionsAreListedAndDescribed(t *testing.T) {
 			t.Errorf("%+v: got %q, %v, want %q", o, got, err, want)
 		}
 	}
-	for _, bad := range []ListTransactionsOptions{{States: []string{"x"}}, {Pattern: "("}, {LongerThan: -1}} {
-		if _, err := ListTransactions(t.Context(), target, bad); !isUsage(err) {
+	for _, bad := range []operations.ListTransactionsOptions{{States: []string{"x"}}, {Pattern: "("}, {LongerThan: -1}} {
+		if _, err := operations.ListTransactions(t.Context(), target, bad); !isUsage(err) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
 
-	list, err := DescribeTransactions(t.Context(), target, []string{"nope", "b"})
+	list, err := operations.DescribeTransactions(t.Context(), target, []string{"nope", "b"})
 	if !errors.Is(err, kerr.TransactionalIDNotFound) || !strings.Contains(err.Error(), "describe transaction nope") {
 		t.Errorf("the one that is not there: %v", err)
 	}
@@ -65,36 +67,14 @@ func TestTransactionsAreListedAndDescribed(t *testing.T) {
 	if got := table(t, WithTable(list, WriteTransactionDescriptions)); !strings.HasPrefix(got, "TRANSACTIONAL-ID  STATE ") || !strings.Contains(got, " orders:0\n") {
 		t.Errorf("got\n%s", got)
 	}
-	if _, err := DescribeTransactions(t.Context(), target, nil); !isUsage(err) {
+	if _, err := operations.DescribeTransactions(t.Context(), target, nil); !isUsage(err) {
 		t.Errorf("nothing named: %v", err)
-	}
-}
-
-func TestAFilterThatABrokerCantApplyIsAnError(t *testing.T) {
-	pattern := "a.*"
-	for want, c := range map[string]struct {
-		req  kmsg.ListTransactionsRequest
-		resp kmsg.ListTransactionsResponse
-	}{
-		"too old to filter transactions by duration": {kmsg.ListTransactionsRequest{DurationFilterMillis: 5}, kmsg.ListTransactionsResponse{}},
-		"too old to filter transactions by pattern": {
-			kmsg.ListTransactionsRequest{DurationFilterMillis: -1, TransactionalIDPattern: &pattern}, kmsg.ListTransactionsResponse{Version: 1},
-		},
-		"does not know the state Strange": {kmsg.ListTransactionsRequest{}, kmsg.ListTransactionsResponse{Version: 2, UnknownStateFilters: []string{"Strange"}}},
-		"COORDINATOR_LOAD_IN_PROGRESS":    {kmsg.ListTransactionsRequest{}, kmsg.ListTransactionsResponse{Version: 2, ErrorCode: 14}},
-	} {
-		if err := checkTransactionFilters(&c.req, &c.resp); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
-	}
-	if err := checkTransactionFilters(&kmsg.ListTransactionsRequest{DurationFilterMillis: -1}, &kmsg.ListTransactionsResponse{}); err != nil {
-		t.Errorf("no filter: %v", err)
 	}
 }
 
 // hangingFake has a partition whose leader reports a transaction that is open since offset 7, and that no coordinator knows. The
 // transaction ends after openResponses DescribeProducers responses.
-func hangingFake(t *testing.T, openResponses int) (target Target, producerID int64) {
+func hangingFake(t *testing.T, openResponses int) (target operations.Target, producerID int64) {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
@@ -118,74 +98,58 @@ func hangingFake(t *testing.T, openResponses int) (target Target, producerID int
 		resp.Topics = append(resp.Topics, topic)
 		return resp, nil, true
 	})
-	return Target{Bootstrap: c.ListenAddrs(), Timeout: 10 * time.Second}, producerID
+	return operations.Target{Bootstrap: c.ListenAddrs(), Timeout: 10 * time.Second}, producerID
 }
 
 func TestTransactionsWithoutCoordinatorHang(t *testing.T) {
 	target, id := hangingFake(t, 1000)
-	o := FindHangingOptions{Broker: -1, MaxTimeout: 15 * time.Minute}
-	list, err := FindHangingTransactions(t.Context(), target, o)
+	o := operations.FindHangingOptions{Broker: -1, MaxTimeout: 15 * time.Minute}
+	list, err := operations.FindHangingTransactions(t.Context(), target, o)
 	if err != nil || len(list) != 1 || list[0].ProducerID != id || *list[0].TxnStart != 7 || list[0].DurationMs < 3_600_000 {
 		t.Fatalf("got %+v, %v", list, err)
 	}
 	if got := table(t, WithTable(list, WriteHangingTransactions)); !strings.Contains(got, "\norders  0          7 ") {
 		t.Errorf("got\n%s", got)
 	}
-	for name, none := range map[string]FindHangingOptions{
+	for name, none := range map[string]operations.FindHangingOptions{
 		"younger than the timeout": {Broker: -1, MaxTimeout: 2 * time.Hour}, "on a broker without replicas": {Broker: 5, MaxTimeout: time.Minute},
 	} {
-		if list, err := FindHangingTransactions(t.Context(), target, none); err != nil || list == nil || len(list) != 0 {
+		if list, err := operations.FindHangingTransactions(t.Context(), target, none); err != nil || list == nil || len(list) != 0 {
 			t.Errorf("%s: %+v, %v", name, list, err)
 		}
 	}
-	o.Partitions = []PartitionSelection{{Topic: "nope"}}
-	if _, err := FindHangingTransactions(t.Context(), target, o); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	o.Partitions = []operations.PartitionSelection{{Topic: "nope"}}
+	if _, err := operations.FindHangingTransactions(t.Context(), target, o); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.Errorf("a topic that is not there: %v", err)
-	}
-}
-
-func TestATransactionThatEndsDuringTheSearchDoesNotHang(t *testing.T) {
-	target, _ := hangingFake(t, 1)
-	list, err := FindHangingTransactions(t.Context(), target, FindHangingOptions{Broker: -1})
-	if err != nil || len(list) != 0 {
-		t.Errorf("got %+v, %v", list, err)
-	}
-}
-
-func TestATransactionThatItsCoordinatorKnowsDoesNotHang(t *testing.T) {
-	target := fake(t, kfake.SeedTopics(1, "orders"))
-	openTransaction(t, target, "a", "orders")
-	if list, err := FindHangingTransactions(t.Context(), target, FindHangingOptions{Broker: -1}); err != nil || len(list) != 0 {
-		t.Errorf("got %+v, %v", list, err)
 	}
 }
 
 func TestATransactionIsAbortedByItsFirstOffset(t *testing.T) {
 	target, id := hangingFake(t, 1000)
-	o := AbortTransactionOptions{Partition: PartitionSelection{"orders", []int32{0}}, StartOffset: 7, ProducerID: -1, ProducerEpoch: -1, CoordinatorEpoch: -1}
-	aborted, err := AbortTransaction(t.Context(), target, o)
+	o := operations.AbortTransactionOptions{Partition: operations.PartitionSelection{Topic: "orders", Partitions: []int32{0}}, StartOffset: 7, ProducerID: -1, ProducerEpoch: -1, CoordinatorEpoch: -1}
+	aborted, err := operations.AbortTransaction(t.Context(), target, o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	golden(t, table(t, WithTable(aborted, WriteAbortedTransaction)), fmt.Sprintf("aborted the transaction of producer %d in orders:0\n", id))
 	o.StartOffset = 8
-	if _, err := AbortTransaction(t.Context(), target, o); err == nil || err.Error() != "no open transaction in orders:0 starts at offset 8" {
+	if _, err := operations.AbortTransaction(t.Context(), target, o); err == nil || err.Error() != "no open transaction in orders:0 starts at offset 8" {
 		t.Errorf("no such transaction: %v", err)
 	}
-	byProducer := AbortTransactionOptions{Partition: o.Partition, StartOffset: -1, ProducerID: 5, CoordinatorEpoch: 2}
-	if aborted, err := AbortTransaction(t.Context(), target, byProducer); err != nil || aborted.ProducerID != 5 {
+	byProducer := operations.AbortTransactionOptions{Partition: o.Partition, StartOffset: -1, ProducerID: 5, CoordinatorEpoch: 2}
+	if aborted, err := operations.AbortTransaction(t.Context(), target, byProducer); err != nil || aborted.ProducerID != 5 {
 		t.Errorf("by its producer: %+v, %v", aborted, err)
 	}
 	byProducer.Partition.Partitions = []int32{3}
-	if _, err := AbortTransaction(t.Context(), target, byProducer); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	if _, err := operations.AbortTransaction(t.Context(), target, byProducer); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.Errorf("no such partition: %v", err)
 	}
 	both, neither, many := o, o, o
 	both.ProducerID, both.ProducerEpoch = 1, 1
 	neither.StartOffset = -1
 	many.Partition.Partitions = nil
-	for _, bad := range []AbortTransactionOptions{both, neither, many} {
-		if _, err := AbortTransaction(t.Context(), target, bad); !isUsage(err) {
+	for _, bad := range []operations.AbortTransactionOptions{both, neither, many} {
+		if _, err := operations.AbortTransaction(t.Context(), target, bad); !isUsage(err) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
@@ -194,7 +158,7 @@ func TestATransactionIsAbortedByItsFirstOffset(t *testing.T) {
 func TestTerminateAbortsTransactionAndFencesProducer(t *testing.T) {
 	target := fake(t, kfake.SeedTopics(1, "orders"))
 	producer := openTransaction(t, target, "dead", "orders")
-	list, err := TerminateTransactions(t.Context(), target, []string{"dead", "nope"})
+	list, err := operations.TerminateTransactions(t.Context(), target, []string{"dead", "nope"})
 	if !errors.Is(err, kerr.TransactionalIDNotFound) || !strings.Contains(err.Error(), "terminate transaction nope") || len(list) != 1 {
 		t.Fatalf("got %+v, %v", list, err)
 	}
@@ -202,10 +166,10 @@ func TestTerminateAbortsTransactionAndFencesProducer(t *testing.T) {
 	if producer.EndTransaction(t.Context(), kgo.TryCommit) == nil {
 		t.Error("its producer still committed it")
 	}
-	if list, err = TerminateTransactions(t.Context(), target, []string{"dead"}); err != nil || !strings.Contains(table(t, WithTable(list, WriteTerminatedTransactions)), "had no open transaction") {
+	if list, err = operations.TerminateTransactions(t.Context(), target, []string{"dead"}); err != nil || !strings.Contains(table(t, WithTable(list, WriteTerminatedTransactions)), "had no open transaction") {
 		t.Errorf("once more: %+v, %v", list, err)
 	}
-	if _, err := TerminateTransactions(t.Context(), target, nil); !isUsage(err) {
+	if _, err := operations.TerminateTransactions(t.Context(), target, nil); !isUsage(err) {
 		t.Errorf("nothing named: %v", err)
 	}
 }

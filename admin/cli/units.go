@@ -5,13 +5,15 @@ package cli
 import (
 	"fmt"
 	"io"
+
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func sizeCell(w io.Writer, bytes *int64) string {
 	if bytes == nil || !IsTerminal(w) {
 		return orMinus(bytes)
 	}
-	return FormatBytes(*bytes)
+	return operations.FormatBytes(*bytes)
 }
 
 func retentionCell(w io.Writer, ms *int64) string {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // root serves liveness probes.
@@ -41,7 +41,7 @@ func (s *Server) listTopics(r *http.Request) (any, error) {
 		return nil, err
 	}
 	defer release()
-	list, err := cli.ListTopics(cli.Fresh(r.Context()), target, cli.ListTopicsOptions{})
+	list, err := operations.ListTopics(operations.Fresh(r.Context()), target, operations.ListTopicsOptions{})
 	names := make([]string, len(list))
 	for i, t := range list {
 		names[i] = t.Name
@@ -50,13 +50,13 @@ func (s *Server) listTopics(r *http.Request) (any, error) {
 }
 
 // topic describes the topic that a path names.
-func (s *Server) topic(r *http.Request) (*cli.TopicDescription, error) {
+func (s *Server) topic(r *http.Request) (*operations.TopicDescription, error) {
 	target, release, err := s.api.Target(r.Context())
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	list, err := cli.DescribeTopics(cli.Fresh(r.Context()), target, []string{r.PathValue("topic")})
+	list, err := operations.DescribeTopics(operations.Fresh(r.Context()), target, []string{r.PathValue("topic")})
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ type replica struct {
 	InSync bool  `json:"in_sync"`
 }
 
-func partitionsOf(t *cli.TopicDescription) []partition {
+func partitionsOf(t *operations.TopicDescription) []partition {
 	list := make([]partition, len(t.Partitions))
 	for i, p := range t.Partitions {
 		list[i] = partition{Partition: p.Partition, Leader: p.Leader, Replicas: []replica{}}
@@ -103,13 +103,13 @@ func (s *Server) listPartitions(r *http.Request) (any, error) {
 }
 
 // partition returns the topic that a path names, and the index of its partition.
-func (s *Server) partition(r *http.Request) (*cli.TopicDescription, int, error) {
+func (s *Server) partition(r *http.Request) (*operations.TopicDescription, int, error) {
 	t, err := s.topic(r)
 	if err != nil {
 		return nil, 0, err
 	}
 	n, err := partitionOf(r.PathValue("partition"))
-	i := slices.IndexFunc(t.Partitions, func(p cli.PartitionDescription) bool { return p.Partition == n })
+	i := slices.IndexFunc(t.Partitions, func(p operations.PartitionDescription) bool { return p.Partition == n })
 	if err != nil || i < 0 {
 		return nil, 0, errNoPartition
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type accessService struct{ s *Server }
@@ -28,8 +28,8 @@ type aclRequest interface {
 	GetOperations() []string
 }
 
-func selectionOf(r aclRequest) cli.ACLSelection {
-	return cli.ACLSelection{
+func selectionOf(r aclRequest) operations.ACLSelection {
+	return operations.ACLSelection{
 		Topics: r.GetTopics(), Groups: r.GetGroups(), TransactionalIDs: r.GetTransactionalIds(), DelegationTokens: r.GetDelegationTokens(), Users: r.GetUsers(),
 		Cluster: r.GetCluster(), Pattern: r.GetPattern(), AllowPrincipals: r.GetAllowPrincipals(), DenyPrincipals: r.GetDenyPrincipals(),
 		AllowHosts: r.GetAllowHosts(), DenyHosts: r.GetDenyHosts(), Operations: r.GetOperations(),
@@ -40,11 +40,11 @@ func selectionOf(r aclRequest) cli.ACLSelection {
 func (accessService) ListACLs(ctx context.Context, req *v1.ListACLsRequest) (*v1.ListACLsResponse, error) {
 	selection := selectionOf(req)
 	selection.Principals = req.Principals
-	found, err := cli.ListACLs(ctx, target(ctx), selection)
+	found, err := operations.ListACLs(ctx, target(ctx), selection)
 	if err != nil {
 		return nil, err
 	}
-	list, next, err := pageOf(req, "", found, func(a *cli.ACL) string {
+	list, next, err := pageOf(req, "", found, func(a *operations.ACL) string {
 		return strings.Join([]string{a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Permission, a.Operation, a.Host}, "\x00")
 	}, nil)
 	if err != nil {
@@ -58,17 +58,17 @@ func (accessService) AddACLs(ctx context.Context, req *v1.AddACLsRequest) (*v1.A
 	selection := selectionOf(req)
 	selection.Producer, selection.Consumer, selection.Idempotent = req.Producer, req.Consumer, req.Idempotent
 	selection.Force = req.Force
-	return changedACLs(cli.AddACLs(ctx, target(ctx), selection))
+	return changedACLs(operations.AddACLs(ctx, target(ctx), selection))
 }
 
 // RemoveACLs implements v1.AccessServiceHandler.
 func (accessService) RemoveACLs(ctx context.Context, req *v1.RemoveACLsRequest) (*v1.ACLChanges, error) {
 	selection := selectionOf(req)
 	selection.Principals = req.Principals
-	return changedACLs(cli.RemoveACLs(ctx, target(ctx), cli.RemoveACLsOptions{Selection: selection, DryRun: req.DryRun, Exact: true}))
+	return changedACLs(operations.RemoveACLs(ctx, target(ctx), operations.RemoveACLsOptions{Selection: selection, DryRun: req.DryRun, Exact: true}))
 }
 
-func changedACLs(changes cli.ACLChanges, err error) (*v1.ACLChanges, error) {
+func changedACLs(changes operations.ACLChanges, err error) (*v1.ACLChanges, error) {
 	if len(changes) == 0 && err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func changedACLs(changes cli.ACLChanges, err error) (*v1.ACLChanges, error) {
 
 // ListUsers implements v1.AccessServiceHandler.
 func (accessService) ListUsers(ctx context.Context, req *v1.ListUsersRequest) (*v1.ListUsersResponse, error) {
-	list, err := cli.ListUsers(ctx, target(ctx), req.Users)
+	list, err := operations.ListUsers(ctx, target(ctx), req.Users)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -86,14 +86,14 @@ func (accessService) ListUsers(ctx context.Context, req *v1.ListUsersRequest) (*
 
 // SetPassword implements v1.AccessServiceHandler.
 func (accessService) SetPassword(ctx context.Context, req *v1.SetPasswordRequest) (*v1.UserChanges, error) {
-	o := cli.PasswordOptions{
+	o := operations.PasswordOptions{
 		User: req.User, Mechanisms: distinct(req.Mechanisms), Iterations: req.Iterations, Password: func() (string, error) { return req.Password, nil },
 		Force: req.Force,
 	}
 	if len(o.Mechanisms) == 0 {
-		o.Mechanisms = cli.SCRAMMechanisms
+		o.Mechanisms = operations.SCRAMMechanisms
 	}
-	return changedUsers(cli.SetPassword(ctx, target(ctx), o))
+	return changedUsers(operations.SetPassword(ctx, target(ctx), o))
 }
 
 // RemoveUsers implements v1.AccessServiceHandler.
@@ -102,10 +102,10 @@ func (accessService) RemoveUsers(ctx context.Context, req *v1.RemoveUsersRequest
 		return nil, err
 	}
 	if !req.DryRun {
-		return changedUsers(cli.RemoveUsers(ctx, target(ctx), req.Users, req.Mechanisms))
+		return changedUsers(operations.RemoveUsers(ctx, target(ctx), req.Users, req.Mechanisms))
 	}
-	found, err := cli.ListUsers(ctx, target(ctx), req.Users)
-	selected := slices.DeleteFunc(found, func(c cli.Credential) bool {
+	found, err := operations.ListUsers(ctx, target(ctx), req.Users)
+	selected := slices.DeleteFunc(found, func(c operations.Credential) bool {
 		return len(req.Mechanisms) > 0 && !slices.ContainsFunc(req.Mechanisms, func(m string) bool { return strings.EqualFold(m, c.Mechanism) })
 	})
 	for i := range selected {
@@ -114,7 +114,7 @@ func (accessService) RemoveUsers(ctx context.Context, req *v1.RemoveUsersRequest
 	return changedUsers(selected, err)
 }
 
-func changedUsers(changes cli.CredentialList, err error) (*v1.UserChanges, error) {
+func changedUsers(changes operations.CredentialList, err error) (*v1.UserChanges, error) {
 	if len(changes) == 0 && err != nil {
 		return nil, err
 	}
@@ -131,14 +131,14 @@ type quotaRequest interface {
 	GetDefaultIp() bool
 }
 
-func entityOf(r quotaRequest) cli.QuotaEntity {
-	return cli.QuotaEntity{
+func entityOf(r quotaRequest) operations.QuotaEntity {
+	return operations.QuotaEntity{
 		User: r.GetUser(), ClientID: r.GetClientId(), IP: r.GetIp(), DefaultUser: r.GetDefaultUser(), DefaultClientID: r.GetDefaultClientId(), DefaultIP: r.GetDefaultIp(),
 	}
 }
 
 // entityMessage writes the default of a kind as a field of its own, because a map of protobuf has no null.
-func entityMessage(p cli.QuotaParts) *v1.QuotaEntity {
+func entityMessage(p operations.QuotaParts) *v1.QuotaEntity {
 	isDefault := func(kind string) bool {
 		name, ok := p[kind]
 		return ok && name == nil
@@ -150,7 +150,7 @@ func entityMessage(p cli.QuotaParts) *v1.QuotaEntity {
 
 // ListQuotas implements v1.AccessServiceHandler.
 func (accessService) ListQuotas(ctx context.Context, req *v1.ListQuotasRequest) (*v1.ListQuotasResponse, error) {
-	list, err := cli.ListQuotas(ctx, target(ctx), entityOf(req))
+	list, err := operations.ListQuotas(ctx, target(ctx), entityOf(req))
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (accessService) ListQuotas(ctx context.Context, req *v1.ListQuotasRequest) 
 
 // AlterQuotas implements v1.AccessServiceHandler.
 func (accessService) AlterQuotas(ctx context.Context, req *v1.AlterQuotasRequest) (*v1.AlterQuotasResponse, error) {
-	o := cli.AlterQuotasOptions{Entity: entityOf(req), Remove: req.Remove, All: req.RemoveAll, DryRun: req.DryRun, Force: req.Force}
+	o := operations.AlterQuotasOptions{Entity: entityOf(req), Remove: req.Remove, All: req.RemoveAll, DryRun: req.DryRun, Force: req.Force}
 	set := map[string]string{}
 	for name, value := range req.Set {
 		set[name] = strconv.FormatFloat(value, 'f', -1, 64)
@@ -172,7 +172,7 @@ func (accessService) AlterQuotas(ctx context.Context, req *v1.AlterQuotasRequest
 		return nil, err
 	}
 	o.Set = pairs(set)
-	altered, err := cli.AlterQuotas(ctx, target(ctx), o)
+	altered, err := operations.AlterQuotas(ctx, target(ctx), o)
 	if err != nil {
 		return nil, err
 	}

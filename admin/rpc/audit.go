@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -115,13 +115,13 @@ func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSel
 		return s, invalid("pageSize %d is not between 1 and %d", req.PageSize, maxPageSize)
 	}
 	if req.From != "" {
-		s.from, err = cli.ParseTime(req.From, now.UTC())
+		s.from, err = operations.ParseTime(req.From, now.UTC())
 		if err != nil {
 			return s, invalid("from: %w", err)
 		}
 	}
 	if req.To != "" {
-		s.to, err = cli.ParseTime(req.To, now.UTC())
+		s.to, err = operations.ParseTime(req.To, now.UTC())
 		if err != nil {
 			return s, invalid("to: %w", err)
 		}

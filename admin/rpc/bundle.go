@@ -16,7 +16,7 @@ import (
 
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type bundleService struct{ s *Server }
@@ -91,7 +91,7 @@ func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 	t := target(ctx)
 	configs := func(kind string) func() (any, error) {
 		return func() (any, error) {
-			return cli.DescribeConfigs(ctx, t, cli.DescribeConfigsOptions{Kind: kind})
+			return operations.DescribeConfigs(ctx, t, operations.DescribeConfigsOptions{Kind: kind})
 		}
 	}
 	for _, c := range []struct {
@@ -99,15 +99,15 @@ func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 		read func() (any, error)
 	}{
 		{"cluster", func() (any, error) {
-			return cli.DescribeCluster(ctx, t, cli.DescribeClusterOptions{Partitions: true})
+			return operations.DescribeCluster(ctx, t, operations.DescribeClusterOptions{Partitions: true})
 		}},
-		{"features", func() (any, error) { return cli.DescribeFeatures(ctx, t) }},
+		{"features", func() (any, error) { return operations.DescribeFeatures(ctx, t) }},
 		{"topics", func() (any, error) {
-			return cli.ListTopics(ctx, t, cli.ListTopicsOptions{Internal: true})
+			return operations.ListTopics(ctx, t, operations.ListTopicsOptions{Internal: true})
 		}},
-		{"groups", func() (any, error) { return cli.ListGroups(ctx, t, cli.ListGroupsOptions{}) }},
+		{"groups", func() (any, error) { return operations.ListGroups(ctx, t, operations.ListGroupsOptions{}) }},
 		{"transactions", func() (any, error) {
-			return cli.ListTransactions(ctx, t, cli.ListTransactionsOptions{})
+			return operations.ListTransactions(ctx, t, operations.ListTransactionsOptions{})
 		}},
 		{"configs-brokers", configs("broker")}, {"configs-topics", configs("topic")}, {"configs-groups", configs("group")},
 	} {
@@ -117,7 +117,7 @@ func clusterFiles(ctx context.Context) (files []*v1.BundleFile, errs []error) {
 			continue
 		}
 		var text bytes.Buffer
-		if err := cli.WriteJSON(&text, found, "  "); err != nil {
+		if err := operations.WriteJSON(&text, found, "  "); err != nil {
 			errs = append(errs, err)
 			continue
 		}

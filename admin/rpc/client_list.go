@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -13,7 +13,7 @@ type clientService struct{}
 
 // ListClients implements v1.ClientServiceHandler.
 func (clientService) ListClients(ctx context.Context, req *v1.ListClientsRequest) (*v1.ListClientsResponse, error) {
-	list, err := cli.ListClients(ctx, target(ctx), cli.ListClientsOptions{
+	list, err := operations.ListClients(ctx, target(ctx), operations.ListClientsOptions{
 		ID: req.Id, Topic: req.Topic, Host: req.Host, Principal: req.Principal, ByHost: req.ByHost, ByPrincipal: req.ByPrincipal,
 		Order: req.OrderBy, Limit: int(req.Limit),
 	})

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -42,7 +42,7 @@ type clients struct {
 
 	dial   Dial
 	inUse  *budget.Pool // a principal has a client for each of its addresses
-	topics func(context.Context, security.Client) cli.Topics
+	topics func(context.Context, security.Client) operations.Topics
 
 	mu      sync.Mutex
 	open    map[security.Client]*client
@@ -78,7 +78,7 @@ func (m *cacheMeter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, written int,
 	}
 }
 
-func newClients(dial Dial, topics func(context.Context, security.Client) cli.Topics) *clients {
+func newClients(dial Dial, topics func(context.Context, security.Client) operations.Topics) *clients {
 	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(maxClients), open: map[security.Client]*client{}, retired: map[*client]bool{}, drained: make(chan struct{})}
 }
 
@@ -96,7 +96,7 @@ func (c *clients) newClient(who security.Client) (*client, error) {
 	connect := func() (*kgo.Client, error) {
 		// A broker closes the connection of a change that may have arrived late, and expects a retry. Without AlwaysRetryEOF, kgo makes
 		// none if that was the connection's first request.
-		return kgo.NewClient(append(cli.SharedOptions(requestTimeout), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
+		return kgo.NewClient(append(operations.SharedOptions(requestTimeout), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
 			kgo.Dialer(dial), kgo.AlwaysRetryEOF())...)
 	}
 	kafka, err := connect()
@@ -112,8 +112,8 @@ func (c *client) close() {
 	c.Close()
 }
 
-// target returns a target for the functions of package cli that acts as a user. release must be called when the call has ended.
-func (c *clients) target(who security.Client) (t cli.Target, release func(), err error) {
+// target returns a target for the functions of package operations that acts as a user. release must be called when the call has ended.
+func (c *clients) target(who security.Client) (t operations.Target, release func(), err error) {
 	user, release, err := c.acquire(who)
 	if err != nil {
 		return t, nil, err
@@ -121,9 +121,9 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 	return c.targetOf(who, user), release, nil
 }
 
-func (c *clients) targetOf(who security.Client, user *client) cli.Target {
-	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }
-	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTimeout}
+func (c *clients) targetOf(who security.Client, user *client) operations.Target {
+	topics := func(ctx context.Context) operations.Topics { return c.topics(ctx, who) }
+	return operations.Target{Client: user.Client, Topics: topics, Timeout: requestTimeout}
 }
 
 // acquire returns a user's client, which stays open until release is called.

@@ -7,14 +7,14 @@ import (
 	"strconv"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type clusterService struct{ s *Server }
 
 // DescribeCluster implements v1.ClusterServiceHandler.
 func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
-	found, err := cli.DescribeCluster(ctx, target(ctx), cli.DescribeClusterOptions{Partitions: req.Partitions})
+	found, err := operations.DescribeCluster(ctx, target(ctx), operations.DescribeClusterOptions{Partitions: req.Partitions})
 	if found == nil {
 		return nil, err
 	}
@@ -34,8 +34,8 @@ func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClu
 }
 
 // worstPartitions returns up to limit unhealthy partitions, in descending order of severity.
-func worstPartitions(list []cli.TroubledPartition, limit int) (some []cli.TroubledPartition) {
-	for _, problem := range cli.Troubles {
+func worstPartitions(list []operations.TroubledPartition, limit int) (some []operations.TroubledPartition) {
+	for _, problem := range operations.Troubles {
 		for i := range list {
 			if len(some) < limit && list[i].Troubles[0] == problem {
 				some = append(some, list[i])
@@ -66,7 +66,7 @@ func (s *Server) AnyAddress() string {
 
 // DescribeFeatures implements v1.ClusterServiceHandler.
 func (clusterService) DescribeFeatures(ctx context.Context, _ *v1.DescribeFeaturesRequest) (*v1.DescribeFeaturesResponse, error) {
-	found, err := cli.DescribeFeatures(ctx, target(ctx))
+	found, err := operations.DescribeFeatures(ctx, target(ctx))
 	if found == nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (clusterService) UpdateFeatures(ctx context.Context, req *v1.UpdateFeatures
 	if len(req.Levels) == 0 {
 		return nil, invalid("levels: specify a feature, such as streambus.version=2")
 	}
-	changes, err := cli.UpdateFeatures(ctx, target(ctx), cli.UpdateFeaturesOptions{
+	changes, err := operations.UpdateFeatures(ctx, target(ctx), operations.UpdateFeaturesOptions{
 		Levels: req.Levels, Downgrade: req.Downgrade || req.Unsafe, Unsafe: req.Unsafe, DryRun: req.DryRun,
 	})
 	if err != nil {

@@ -4,17 +4,17 @@ import (
 	"context"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type configService struct{ s *Server }
 
 // DescribeConfigs implements v1.ConfigServiceHandler.
 func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfigsRequest) (*v1.DescribeConfigsResponse, error) {
-	o := cli.DescribeConfigsOptions{Kind: req.Kind, Names: distinct(req.Names), Default: req.Default, All: req.All, Verbose: req.Verbose}
+	o := operations.DescribeConfigsOptions{Kind: req.Kind, Names: distinct(req.Names), Default: req.Default, All: req.All, Verbose: req.Verbose}
 	if len(o.Names) == 0 && !o.Default {
 		var err error
-		if o.Names, err = cli.ConfigNames(ctx, target(ctx), req.Kind); err != nil {
+		if o.Names, err = operations.ConfigNames(ctx, target(ctx), req.Kind); err != nil {
 			return nil, err
 		}
 		if len(o.Names) == 0 {
@@ -24,7 +24,7 @@ func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfig
 	if len(o.Names) > maxNames {
 		return nil, invalid("names: got %d, the maximum per request is %d", len(o.Names), maxNames)
 	}
-	list, err := cli.DescribeConfigs(ctx, target(ctx), o)
+	list, err := operations.DescribeConfigs(ctx, target(ctx), o)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -33,21 +33,21 @@ func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfig
 
 // DiffConfigs implements v1.ConfigServiceHandler.
 func (configService) DiffConfigs(ctx context.Context, req *v1.DiffConfigsRequest) (*v1.DiffConfigsResponse, error) {
-	left, err := cli.ParseConfigResource(req.Kind, req.Name)
+	left, err := operations.ParseConfigResource(req.Kind, req.Name)
 	if err != nil {
 		return nil, err
 	}
-	var right cli.ConfigResource
+	var right operations.ConfigResource
 	if req.OtherKind != "" || req.OtherName != "" {
 		kind := req.OtherKind
 		if kind == "" {
 			kind = req.Kind
 		}
-		if right, err = cli.ParseConfigResource(kind, req.OtherName); err != nil {
+		if right, err = operations.ParseConfigResource(kind, req.OtherName); err != nil {
 			return nil, err
 		}
 	}
-	diff, err := cli.DiffConfigs(ctx, target(ctx), left, right)
+	diff, err := operations.DiffConfigs(ctx, target(ctx), left, right)
 	if err != nil {
 		return nil, err
 	}
@@ -56,25 +56,25 @@ func (configService) DiffConfigs(ctx context.Context, req *v1.DiffConfigsRequest
 
 // AlterConfigs implements v1.ConfigServiceHandler.
 func (configService) AlterConfigs(ctx context.Context, req *v1.AlterConfigsRequest) (*v1.AlterConfigsResponse, error) {
-	resource, err := cli.ParseConfigResource(req.Kind, req.Name)
+	resource, err := operations.ParseConfigResource(req.Kind, req.Name)
 	if err != nil {
 		return nil, err
 	}
-	o := cli.AlterConfigsOptions{Resource: resource, DryRun: req.DryRun}
+	o := operations.AlterConfigsOptions{Resource: resource, DryRun: req.DryRun}
 	for _, part := range []struct {
-		op   cli.ConfigOp
+		op   operations.ConfigOp
 		keys map[string]string
-	}{{cli.ConfigSet, req.Set}, {cli.ConfigAppend, req.Append}, {cli.ConfigSubtract, req.Subtract}} {
+	}{{operations.ConfigSet, req.Set}, {operations.ConfigAppend, req.Append}, {operations.ConfigSubtract, req.Subtract}} {
 		if err := checkKeys(string(part.op), part.keys); err != nil {
 			return nil, err
 		}
-		changes, err := cli.ParseConfigChanges(part.op, pairs(part.keys))
+		changes, err := operations.ParseConfigChanges(part.op, pairs(part.keys))
 		if err != nil {
 			return nil, err
 		}
 		o.Changes = append(o.Changes, changes...)
 	}
-	unset, err := cli.ParseConfigChanges(cli.ConfigUnset, req.Unset)
+	unset, err := operations.ParseConfigChanges(operations.ConfigUnset, req.Unset)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (configService) AlterConfigs(ctx context.Context, req *v1.AlterConfigsReque
 		}
 		seen[c.Name] = true
 	}
-	altered, err := cli.AlterConfigs(ctx, target(ctx), o)
+	altered, err := operations.AlterConfigs(ctx, target(ctx), o)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/audit"
 )
@@ -172,10 +172,10 @@ func unjoin(err error) (list []error) {
 
 func kindOf(err error) *kafkaproto.Error {
 	var own *kafkaproto.Error
-	var usage *cli.UsageError
+	var usage *operations.UsageError
 	var network net.Error
 	var call *connect.Error
-	if brokerErr, _ := cli.BrokerError(err); brokerErr != nil {
+	if brokerErr, _ := operations.BrokerError(err); brokerErr != nil {
 		return kafkaproto.ErrorForCode(brokerErr.Code)
 	}
 	switch {
@@ -206,8 +206,8 @@ func textOf(err error) string {
 	if errors.As(err, &call) {
 		return call.Message()
 	}
-	text := strings.TrimPrefix(cli.Explain(err), kindOf(err).Name+": ") // the name has its own field
-	var usage *cli.UsageError
+	text := strings.TrimPrefix(operations.Explain(err), kindOf(err).Name+": ") // the name has its own field
+	var usage *operations.UsageError
 	if !errors.As(err, &usage) {
 		return text
 	}

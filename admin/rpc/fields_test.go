@@ -10,31 +10,31 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 )
 
-// Responses are copied field by field from the results of package cli. A field that a message lacks would be dropped silently.
+// Responses are copied field by field from the results of package operations. A field that a message lacks would be dropped silently.
 func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 	for _, c := range []struct {
 		result   any
 		response proto.Message
 	}{
-		{cli.ClusterDescription{}, &v1.DescribeClusterResponse{}}, {cli.Features{}, &v1.DescribeFeaturesResponse{}}, {cli.FeatureChange{}, &v1.FeatureChange{}},
-		{cli.HealthReport{}, &v1.GetHealthResponse{}}, {cli.RestartCheck{}, &v1.CheckRestartResponse{}}, {cli.PartitionMove{}, &v1.PartitionMove{}},
-		{cli.TopicSummary{}, &v1.Topic{}}, {cli.TopicDescription{}, &v1.TopicDescription{}}, {cli.CreatedTopic{}, &v1.CreateTopicResponse{}},
-		{cli.AlteredTopic{}, &v1.AlterTopicResponse{}}, {cli.DeletedTopics{}, &v1.DeleteTopicsResponse{}}, {cli.PartitionInfo{}, &v1.PartitionDescription{}},
-		{cli.Election{}, &v1.Election{}}, {cli.PartitionProducer{}, &v1.Producer{}}, {cli.DeletedRecords{}, &v1.DeleteRecordsResponse{}},
-		{cli.GroupSummary{}, &v1.Group{}}, {cli.GroupDescription{}, &v1.GroupDescription{}}, {cli.OffsetReset{}, &v1.ResetOffsetsResponse{}},
-		{cli.DeletedOffsets{}, &v1.DeleteOffsetsResponse{}}, {cli.DeletedGroups{}, &v1.DeleteGroupsResponse{}},
-		{cli.ConfigDescription{}, &v1.ConfigDescription{}}, {cli.ConfigDiff{}, &v1.DiffConfigsResponse{}}, {cli.AlteredConfigs{}, &v1.AlterConfigsResponse{}},
-		{cli.ACL{}, &v1.ACL{}}, {cli.ACLChange{}, &v1.ACLChange{}}, {cli.Credential{}, &v1.User{}}, {cli.QuotaChange{}, &v1.QuotaChange{}},
-		{cli.TransactionSummary{}, &v1.Transaction{}}, {cli.TransactionDescription{}, &v1.TransactionDescription{}}, {cli.HangingTransaction{}, &v1.HangingTransaction{}},
-		{cli.AbortedTransaction{}, &v1.AbortTransactionResponse{}}, {cli.TerminatedTransaction{}, &v1.TerminatedTransaction{}},
-		{icebergstatus.Topic{}, &v1.IcebergTopic{}}, {cli.NewIcebergTableResult{}, &v1.CreateIcebergTableResponse{}},
-		{cli.IcebergReplay{}, &v1.ReplayIcebergDeadLettersResponse{}}, {icebergstatus.TakenOver{}, &v1.TakeOverIcebergTableResponse{}},
-		{cli.WaitingPage{}, &v1.WaitingPage{}}, {clientlist.Client{}, &v1.Client{}},
+		{operations.ClusterDescription{}, &v1.DescribeClusterResponse{}}, {operations.Features{}, &v1.DescribeFeaturesResponse{}}, {operations.FeatureChange{}, &v1.FeatureChange{}},
+		{operations.HealthReport{}, &v1.GetHealthResponse{}}, {operations.RestartCheck{}, &v1.CheckRestartResponse{}}, {operations.PartitionMove{}, &v1.PartitionMove{}},
+		{operations.TopicSummary{}, &v1.Topic{}}, {operations.TopicDescription{}, &v1.TopicDescription{}}, {operations.CreatedTopic{}, &v1.CreateTopicResponse{}},
+		{operations.AlteredTopic{}, &v1.AlterTopicResponse{}}, {operations.DeletedTopics{}, &v1.DeleteTopicsResponse{}}, {operations.PartitionInfo{}, &v1.PartitionDescription{}},
+		{operations.Election{}, &v1.Election{}}, {operations.PartitionProducer{}, &v1.Producer{}}, {operations.DeletedRecords{}, &v1.DeleteRecordsResponse{}},
+		{operations.GroupSummary{}, &v1.Group{}}, {operations.GroupDescription{}, &v1.GroupDescription{}}, {operations.OffsetReset{}, &v1.ResetOffsetsResponse{}},
+		{operations.DeletedOffsets{}, &v1.DeleteOffsetsResponse{}}, {operations.DeletedGroups{}, &v1.DeleteGroupsResponse{}},
+		{operations.ConfigDescription{}, &v1.ConfigDescription{}}, {operations.ConfigDiff{}, &v1.DiffConfigsResponse{}}, {operations.AlteredConfigs{}, &v1.AlterConfigsResponse{}},
+		{operations.ACL{}, &v1.ACL{}}, {operations.ACLChange{}, &v1.ACLChange{}}, {operations.Credential{}, &v1.User{}}, {operations.QuotaChange{}, &v1.QuotaChange{}},
+		{operations.TransactionSummary{}, &v1.Transaction{}}, {operations.TransactionDescription{}, &v1.TransactionDescription{}}, {operations.HangingTransaction{}, &v1.HangingTransaction{}},
+		{operations.AbortedTransaction{}, &v1.AbortTransactionResponse{}}, {operations.TerminatedTransaction{}, &v1.TerminatedTransaction{}},
+		{icebergstatus.Topic{}, &v1.IcebergTopic{}}, {operations.NewIcebergTableResult{}, &v1.CreateIcebergTableResponse{}},
+		{operations.IcebergReplay{}, &v1.ReplayIcebergDeadLettersResponse{}}, {icebergstatus.TakenOver{}, &v1.TakeOverIcebergTableResponse{}},
+		{operations.WaitingPage{}, &v1.WaitingPage{}}, {clientlist.Client{}, &v1.Client{}},
 	} {
 		checkFields(t, reflect.TypeOf(c.result), c.response.ProtoReflect().Descriptor())
 	}

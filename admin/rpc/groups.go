@@ -6,29 +6,29 @@ import (
 	"strconv"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 type groupService struct{ s *Server }
 
-var groupColumns = map[string]func(*cli.GroupSummary) column{
-	"group":       func(g *cli.GroupSummary) column { return text(g.Group) },
-	"state":       func(g *cli.GroupSummary) column { return text(g.State) },
-	"type":        func(g *cli.GroupSummary) column { return text(g.Type) },
-	"coordinator": func(g *cli.GroupSummary) column { return number(int64(g.Coordinator)) },
-	"members":     func(g *cli.GroupSummary) column { return optionalNumber(g.Members) },
-	"lag":         func(g *cli.GroupSummary) column { return optionalNumber(g.Lag) },
+var groupColumns = map[string]func(*operations.GroupSummary) column{
+	"group":       func(g *operations.GroupSummary) column { return text(g.Group) },
+	"state":       func(g *operations.GroupSummary) column { return text(g.State) },
+	"type":        func(g *operations.GroupSummary) column { return text(g.Type) },
+	"coordinator": func(g *operations.GroupSummary) column { return number(int64(g.Coordinator)) },
+	"members":     func(g *operations.GroupSummary) column { return optionalNumber(g.Members) },
+	"lag":         func(g *operations.GroupSummary) column { return optionalNumber(g.Lag) },
 }
 
 // ListGroups implements v1.GroupServiceHandler.
 func (groupService) ListGroups(ctx context.Context, req *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error) {
-	found, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{States: req.States, Types: req.Types})
+	found, err := operations.ListGroups(ctx, target(ctx), operations.ListGroupsOptions{States: req.States, Types: req.Types})
 	if len(found) == 0 && err != nil {
 		return nil, err
 	}
 	resp := &v1.ListGroupsResponse{Errors: errorsOf(err)}
-	var some cli.GroupList
+	var some operations.GroupList
 	for _, g := range found {
 		if hasText(g.Group, req.Filter) {
 			some = append(some, g)
@@ -38,12 +38,12 @@ func (groupService) ListGroups(ctx context.Context, req *v1.ListGroupsRequest) (
 	if byDetail {
 		some.AddDetails(ctx, target(ctx))
 	}
-	list, next, err := pageOf(req, req.OrderBy, some, func(g *cli.GroupSummary) string { return g.Group }, groupColumns)
+	list, next, err := pageOf(req, req.OrderBy, some, func(g *operations.GroupSummary) string { return g.Group }, groupColumns)
 	if err != nil {
 		return nil, err
 	}
 	if req.Details && !byDetail {
-		cli.GroupList(list).AddDetails(ctx, target(ctx))
+		operations.GroupList(list).AddDetails(ctx, target(ctx))
 	}
 	resp.NextPageToken = next
 	return toResponse(resp, rows{"groups": list})
@@ -54,15 +54,15 @@ func (g groupService) DescribeGroups(ctx context.Context, req *v1.DescribeGroups
 	if err := checkNames("groups", req.Groups); err != nil {
 		return nil, err
 	}
-	view := cli.GroupView(req.View)
+	view := operations.GroupView(req.View)
 	switch view {
 	case "":
-		view = cli.GroupOffsets
-	case cli.GroupOffsets, cli.GroupMembers, cli.GroupState:
+		view = operations.GroupOffsets
+	case operations.GroupOffsets, operations.GroupMembers, operations.GroupState:
 	default:
 		return nil, invalid("unknown view %.40q (allowed: offsets, members, state)", req.View)
 	}
-	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: distinct(req.Groups), View: view, Topic: req.Topic})
+	list, err := operations.DescribeGroups(ctx, target(ctx), operations.DescribeGroupsOptions{Groups: distinct(req.Groups), View: view, Topic: req.Topic})
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -85,9 +85,9 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 	if err != nil {
 		return nil, err
 	}
-	o := cli.ResetOffsetsOptions{Groups: []string{req.Group}, Topics: topics, AllTopics: req.AllTopics, Execute: !req.DryRun}
+	o := operations.ResetOffsetsOptions{Groups: []string{req.Group}, Topics: topics, AllTopics: req.AllTopics, Execute: !req.DryRun}
 	for _, p := range req.Offsets {
-		o.Planned = append(o.Planned, cli.ResetOffset{Group: req.Group, Topic: p.Topic, Partition: p.Partition, Offset: p.Offset})
+		o.Planned = append(o.Planned, operations.ResetOffset{Group: req.Group, Topic: p.Topic, Partition: p.Partition, Offset: p.Offset})
 	}
 	if len(req.Offsets) == 0 || req.To != "" {
 		o.To, err = resetTo(req.To)
@@ -95,7 +95,7 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 			return nil, err
 		}
 	}
-	reset, err := cli.ResetOffsets(ctx, target(ctx), o)
+	reset, err := operations.ResetOffsets(ctx, target(ctx), o)
 	if reset == nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 }
 
 // resetTo determines which of Kafka's offset reset options a string specifies.
-func resetTo(to string) (r cli.ResetTo, err error) {
+func resetTo(to string) (r operations.ResetTo, err error) {
 	_, notNumber := strconv.ParseInt(to, 10, 64)
 	switch {
 	case to == "":
@@ -133,14 +133,14 @@ func (groupService) DeleteOffsets(ctx context.Context, req *v1.DeleteOffsetsRequ
 	if err != nil {
 		return nil, err
 	}
-	deleted, err := cli.DeleteGroupOffsets(ctx, target(ctx), req.Group, topics)
+	deleted, err := operations.DeleteGroupOffsets(ctx, target(ctx), req.Group, topics)
 	if deleted == nil || err != nil && !anyDeleted(deleted.Offsets) {
 		return nil, err
 	}
 	return toResponse(&v1.DeleteOffsetsResponse{Errors: errorsOf(err)}, deleted)
 }
 
-func anyDeleted(list []cli.DeletedOffset) bool {
+func anyDeleted(list []operations.DeletedOffset) bool {
 	for _, o := range list {
 		if o.Error == "" {
 			return true
@@ -157,7 +157,7 @@ func (groupService) DeleteGroups(ctx context.Context, req *v1.DeleteGroupsReques
 	if req.DryRun {
 		return findGroups(ctx, req)
 	}
-	deleted, err := cli.DeleteGroups(ctx, target(ctx), cli.DeleteGroupsOptions{Groups: req.Groups, IfExists: req.IfExists})
+	deleted, err := operations.DeleteGroups(ctx, target(ctx), operations.DeleteGroupsOptions{Groups: req.Groups, IfExists: req.IfExists})
 	if deleted == nil || len(deleted.Deleted) == 0 && err != nil {
 		return nil, err
 	}
@@ -166,7 +166,7 @@ func (groupService) DeleteGroups(ctx context.Context, req *v1.DeleteGroupsReques
 
 // findGroups handles a dry run of DeleteGroups: it returns the groups that could be deleted.
 func findGroups(ctx context.Context, req *v1.DeleteGroupsRequest) (*v1.DeleteGroupsResponse, error) {
-	all, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{})
+	all, err := operations.ListGroups(ctx, target(ctx), operations.ListGroupsOptions{})
 	resp := &v1.DeleteGroupsResponse{DryRun: true, Errors: errorsOf(err)}
 	states := map[string]string{}
 	for _, g := range all {

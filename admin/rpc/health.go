@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/production"
 	"github.com/streambus/streambus/kafkaproto"
@@ -96,7 +96,7 @@ func (h healthService) authorize(ctx context.Context, ignore []string) (health.O
 
 // ListLinks implements v1.HealthServiceHandler.
 func (healthService) ListLinks(ctx context.Context, _ *v1.ListLinksRequest) (*v1.ListLinksResponse, error) {
-	described, err := cli.AskLink(ctx, target(ctx), cli.LinkRequest{Op: "describe"})
+	described, err := operations.AskLink(ctx, target(ctx), operations.LinkRequest{Op: "describe"})
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -125,11 +125,11 @@ type window struct {
 func (w *window) end() time.Time { return w.from.Add(w.step * time.Duration(w.points)) }
 
 func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
-	from, err := cli.ParseTime(cmp.Or(req.From, fineHistory.String()), now.UTC())
+	from, err := operations.ParseTime(cmp.Or(req.From, fineHistory.String()), now.UTC())
 	if err != nil {
 		return w, invalid("from: %w", err)
 	}
-	to, err := cli.ParseTime(cmp.Or(req.To, "0s"), now.UTC())
+	to, err := operations.ParseTime(cmp.Or(req.To, "0s"), now.UTC())
 	if err != nil {
 		return w, invalid("to: %w", err)
 	}
@@ -177,7 +177,7 @@ func authorizeHistory(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed
 		errs = append(errs, failed...)
 	}
 	if len(req.Groups) > 0 {
-		found, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{})
+		found, err := operations.ListGroups(ctx, target(ctx), operations.ListGroupsOptions{})
 		if len(found) == 0 && err != nil {
 			return nil, []error{err}
 		}

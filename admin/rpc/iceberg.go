@@ -4,7 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type icebergService struct{}
@@ -16,7 +16,7 @@ func (icebergService) GetIcebergStatus(ctx context.Context, req *v1.GetIcebergSt
 			return nil, err
 		}
 	}
-	list, err := cli.IcebergStatus(ctx, target(ctx), cli.IcebergStatusOptions{Topics: req.Topics, Partitions: req.Partitions})
+	list, err := operations.IcebergStatus(ctx, target(ctx), operations.IcebergStatusOptions{Topics: req.Topics, Partitions: req.Partitions})
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func (icebergTableService) CreateIcebergTable(ctx context.Context, req *v1.Creat
 	if req.From == "" && len(req.Offsets) == 0 {
 		return nil, invalid("specify from or offsets")
 	}
-	table, err := cli.NewIcebergTable(ctx, target(ctx), cli.NewIcebergTableOptions{Topic: req.Topic, From: req.From, Offsets: req.Offsets, DryRun: req.DryRun})
+	table, err := operations.NewIcebergTable(ctx, target(ctx), operations.NewIcebergTableOptions{Topic: req.Topic, From: req.From, Offsets: req.Offsets, DryRun: req.DryRun})
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (icebergTableService) ReplayIcebergDeadLetters(ctx context.Context, req *v1
 	if err := checkNames("topic", []string{req.Topic}); err != nil {
 		return nil, err
 	}
-	replay, err := cli.ReplayIcebergDeadLetters(ctx, target(ctx), req.Topic, 0)
+	replay, err := operations.ReplayIcebergDeadLetters(ctx, target(ctx), req.Topic, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (icebergTableService) TakeOverIcebergTable(ctx context.Context, req *v1.Tak
 	if err := checkNames("topic", []string{req.Topic}); err != nil {
 		return nil, err
 	}
-	tables, err := cli.TakeOverIcebergTables(ctx, target(ctx), cli.TakeOverIcebergOptions{Topics: []string{req.Topic}})
+	tables, err := operations.TakeOverIcebergTables(ctx, target(ctx), operations.TakeOverIcebergOptions{Topics: []string{req.Topic}})
 	if err != nil {
 		return nil, err
 	}

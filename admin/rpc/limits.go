@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -143,8 +143,8 @@ func checkCombinations(r aclRequest) error {
 	return nil
 }
 
-// parseSelections is cli.ParseSelections with a limit on the partitions that ranges such as orders:0-999999 expand to.
-func parseSelections(list []string) ([]cli.PartitionSelection, error) {
+// parseSelections is operations.ParseSelections with a limit on the partitions that ranges such as orders:0-999999 expand to.
+func parseSelections(list []string) ([]operations.PartitionSelection, error) {
 	var count int64
 	for _, selection := range list {
 		topic, ranges, _ := strings.Cut(selection, ":")
@@ -160,7 +160,7 @@ func parseSelections(list []string) ([]cli.PartitionSelection, error) {
 			}
 		}
 	}
-	return cli.ParseSelections(list)
+	return operations.ParseSelections(list)
 }
 
 // distinct removes repeated names, each of which would repeat its work and its part of the response. It keeps the order.

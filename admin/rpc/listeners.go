@@ -9,7 +9,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/admin/operations/doctor"
 )
 
 // listenerCheckTimeout limits each step of connecting to a listener. Within a cluster, a step takes milliseconds.

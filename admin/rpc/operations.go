@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -27,20 +27,20 @@ func (a accessService) ListOperations(ctx context.Context, req *v1.ListOperation
 		return nil, err
 	}
 	may := a.s.o.Rights(user.Client)
-	resp := &v1.ListOperationsResponse{AnyTopic: operations(may, kmsg.ACLResourceTypeTopic, "")}
+	resp := &v1.ListOperationsResponse{AnyTopic: allowedOperations(may, kmsg.ACLResourceTypeTopic, "")}
 	for _, name := range req.Groups {
-		resp.Groups = append(resp.Groups, &v1.GroupOperations{Group: name, Operations: operations(may, kmsg.ACLResourceTypeGroup, name)})
+		resp.Groups = append(resp.Groups, &v1.GroupOperations{Group: name, Operations: allowedOperations(may, kmsg.ACLResourceTypeGroup, name)})
 	}
 	for _, id := range req.TransactionalIds {
-		resp.TransactionalIds = append(resp.TransactionalIds, &v1.TransactionalIdOperations{TransactionalId: id, Operations: operations(may, kmsg.ACLResourceTypeTransactionalId, id)})
+		resp.TransactionalIds = append(resp.TransactionalIds, &v1.TransactionalIdOperations{TransactionalId: id, Operations: allowedOperations(may, kmsg.ACLResourceTypeTransactionalId, id)})
 	}
-	if resp.Cluster, err = cli.ClusterOperations(ctx, target(ctx)); err != nil && detailOf(err).Number != int32(kafkaproto.ErrClusterAuthorizationFailed.Num) {
+	if resp.Cluster, err = operations.ClusterOperations(ctx, target(ctx)); err != nil && detailOf(err).Number != int32(kafkaproto.ErrClusterAuthorizationFailed.Num) {
 		return nil, err
 	}
 	if len(req.Topics) == 0 {
 		return resp, nil
 	}
-	topics, err := cli.TopicOperations(ctx, target(ctx), req.Topics)
+	topics, err := operations.TopicOperations(ctx, target(ctx), req.Topics)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (a accessService) ListOperations(ctx context.Context, req *v1.ListOperation
 // Rights returns Options.Rights for a client. Unlike ListOperations, it needs no broker.
 func (s *Server) Rights(client security.Client) Rights { return s.o.Rights(client) }
 
-// operations returns the authorized operations on a resource.
-func operations(may Rights, on kmsg.ACLResourceType, name string) []string {
-	return cli.OperationsOn(on, func(o kmsg.ACLOperation) bool { return may(o, on, name) })
+// allowedOperations returns the authorized operations on a resource.
+func allowedOperations(may Rights, on kmsg.ACLResourceType, name string) []string {
+	return operations.OperationsOn(on, func(o kmsg.ACLOperation) bool { return may(o, on, name) })
 }

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type recordService struct{ s *Server }
@@ -88,15 +88,15 @@ func recordSize(r *kgo.Record) int {
 }
 
 // startOf parses a consumer's start position: a keyword, an offset, or a time.
-func startOf(from string) (cli.Start, error) {
+func startOf(from string) (operations.Start, error) {
 	if from == "" {
 		from = "earliest"
 	}
-	start, err := cli.ParseStart(from)
+	start, err := operations.ParseStart(from)
 	if err == nil {
 		return start, nil
 	}
-	start, err = cli.StartAtTime(from, time.Now().UTC())
+	start, err = operations.StartAtTime(from, time.Now().UTC())
 	if err != nil {
 		return start, invalid("from: %.60q must be one of earliest, latest, an offset, -N, a time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m", from)
 	}
@@ -111,10 +111,10 @@ func (recordService) DeleteRecords(ctx context.Context, req *v1.DeleteRecordsReq
 	if (len(req.Offsets) > 0) == (req.Before != "") {
 		return nil, invalid("specify exactly one of offsets, before")
 	}
-	o := cli.DeleteRecordsOptions{Topic: req.Topic, Offsets: req.Offsets, DryRun: req.DryRun}
+	o := operations.DeleteRecordsOptions{Topic: req.Topic, Offsets: req.Offsets, DryRun: req.DryRun}
 	if req.Before != "" {
 		var err error
-		o.Before, err = cli.ParseBefore(req.Before, time.Now().UTC())
+		o.Before, err = operations.ParseBefore(req.Before, time.Now().UTC())
 		if err != nil {
 			return nil, err
 		}
@@ -124,7 +124,7 @@ func (recordService) DeleteRecords(ctx context.Context, req *v1.DeleteRecordsReq
 			return nil, invalid("offsets: %d:%d is negative", partition, offset)
 		}
 	}
-	deleted, err := cli.DeleteRecords(ctx, target(ctx), o)
+	deleted, err := operations.DeleteRecords(ctx, target(ctx), o)
 	if deleted == nil {
 		return nil, err
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
@@ -64,7 +64,7 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	if req.Count < 0 {
 		return invalid("count %d is negative", req.Count)
 	}
-	o := cli.NewReadOptions(req.Topic)
+	o := operations.NewReadOptions(req.Topic)
 	o.Partitions, o.UntilEnd, o.ReadCommitted = selection[0].Partitions, !req.Follow, req.ReadCommitted
 	r := &readStream{ctx: ctx, out: out, filter: filter, maxMatches: req.Count, lastProgress: time.Now()}
 	if err := r.setRange(req, &o); err != nil {
@@ -93,12 +93,12 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 }
 
 // begin receives the ranges to read, and may raise their starts.
-func (r *readStream) begin(req *v1.ReadRequest, wanted, ranges map[int32]cli.OffsetRange) {
+func (r *readStream) begin(req *v1.ReadRequest, wanted, ranges map[int32]operations.OffsetRange) {
 	r.remaining = ranges
 	r.noteMissing(wanted, req.Cursor != "")
 	if req.Follow {
 		for p, span := range ranges {
-			ranges[p] = cli.OffsetRange{Start: span.Start, End: cli.NoEnd}
+			ranges[p] = operations.OffsetRange{Start: span.Start, End: operations.NoEnd}
 		}
 	}
 	if req.Announce || req.Progress {
@@ -109,9 +109,9 @@ func (r *readStream) begin(req *v1.ReadRequest, wanted, ranges map[int32]cli.Off
 	}
 }
 
-func (r *readStream) run(req *v1.ReadRequest, o cli.ReadOptions) error {
+func (r *readStream) run(req *v1.ReadRequest, o operations.ReadOptions) error {
 	ctx := r.ctx
-	o.Began = func(ranges map[int32]cli.OffsetRange) { r.begin(req, o.Ranges, ranges) }
+	o.Began = func(ranges map[int32]operations.OffsetRange) { r.begin(req, o.Ranges, ranges) }
 	if req.Progress && req.Cursor == "" {
 		o.Unstable = func(offsets int64) { r.unstable += offsets }
 	}
@@ -121,7 +121,7 @@ func (r *readStream) run(req *v1.ReadRequest, o cli.ReadOptions) error {
 	o.Skipped = r.skipped
 	sink, t := charged(ctx, r)
 	defer sink.Close()
-	_, err := cli.ReadRecords(ctx, t, o, sink)
+	_, err := operations.ReadRecords(ctx, t, o, sink)
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -138,7 +138,7 @@ func (r *readStream) run(req *v1.ReadRequest, o cli.ReadOptions) error {
 }
 
 // setRange sets the requested offsets in o. The stream compares timestamps itself, so that its progress includes the records that it omits.
-func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ReadOptions) error {
+func (r *readStream) setRange(req *v1.ReadRequest, o *operations.ReadOptions) error {
 	switch {
 	case len(req.Ranges) > 0 && (len(req.Partitions) > 0 || req.From != "" || req.Until != ""):
 		return invalid("ranges: cannot be combined with partitions, from or until")
@@ -151,7 +151,7 @@ func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ReadOptions) error {
 	}
 	r.times = times
 	o.CompareTimes = func(start, end int64) { r.times = &timetext.Range{Start: start, End: end} }
-	o.Ranges, err = cli.ParseRanges(offsets)
+	o.Ranges, err = operations.ParseRanges(offsets)
 	if err != nil {
 		return invalid("ranges: %v", err)
 	}
@@ -159,7 +159,7 @@ func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ReadOptions) error {
 		return err
 	}
 	if req.Until != "" {
-		o.End, err = cli.ParseEnd(req.Until, time.Now().UTC())
+		o.End, err = operations.ParseEnd(req.Until, time.Now().UTC())
 		if err != nil {
 			return invalid("until: %v", err)
 		}
@@ -167,7 +167,7 @@ func (r *readStream) setRange(req *v1.ReadRequest, o *cli.ReadOptions) error {
 	return nil
 }
 
-// readStream sends the records that match a filter. It is a cli.RecordSink.
+// readStream sends the records that match a filter. It is a operations.RecordSink.
 type readStream struct {
 	ctx        context.Context
 	out        readSender
@@ -185,12 +185,12 @@ type readStream struct {
 	undecoded      int64
 	decodeError    string             // of the first undecoded record
 	skip           *v1.SkippedOffsets // for the next progress message
-	remaining      map[int32]cli.OffsetRange
+	remaining      map[int32]operations.OffsetRange
 	last           *kgo.Record // read, but still in remaining; may be nil
 	lastProgress   time.Time   // when the progress was last sent; zero: it is due before the next record
 }
 
-// Record implements cli.RecordSink.
+// Record implements operations.RecordSink.
 func (r *readStream) Record(record *kgo.Record) error {
 	matched := true
 	if len(r.filter) > 0 || r.times != nil {
@@ -272,16 +272,16 @@ func (r *readStream) noteLast() {
 func (r *readStream) advance(partition int32, next int64) {
 	span, known := r.remaining[partition]
 	if !known { // it was created while the stream follows the topic
-		span.End = cli.NoEnd
+		span.End = operations.NoEnd
 	}
-	r.remaining[partition] = cli.OffsetRange{Start: next, End: span.End}
+	r.remaining[partition] = operations.OffsetRange{Start: next, End: span.End}
 }
 
 // skipped reports a gap in a progress message of its own.
 func (r *readStream) skipped(err error) {
 	skip, _ := errors.AsType[*delivery.Skip](err)
 	r.noteLast()
-	if skip.Reason == delivery.Recreated && r.remaining[skip.Partition].End == cli.NoEnd {
+	if skip.Reason == delivery.Recreated && r.remaining[skip.Partition].End == operations.NoEnd {
 		r.followRecreated(skip.Topic)
 	}
 	if skip.From >= r.remaining[skip.Partition].Start || skip.Reason != delivery.Deleted { // otherwise it precedes the range
@@ -293,7 +293,7 @@ func (r *readStream) skipped(err error) {
 	r.skip = nil
 }
 
-// Flush implements cli.RecordSink.
+// Flush implements operations.RecordSink.
 func (r *readStream) Flush() error {
 	r.noteLast() // the record would keep its whole fetch response in memory
 	if err := r.out.sendBuffered(); err != nil {
@@ -318,7 +318,7 @@ func (r *readStream) sendProgress(done bool) error {
 	}
 	r.noteLast()
 	r.lastProgress = time.Now()
-	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: r.times.AppendTo(cli.FormatRanges(r.remaining)), Skipped: r.skip}
+	progress := &v1.ReadProgress{Looked: r.scanned, Found: r.found, Done: done, Remaining: r.times.AppendTo(operations.FormatRanges(r.remaining)), Skipped: r.skip}
 	progress.Cursor = r.cursor(done)
 	if r.incomplete {
 		progress.Incomplete = new(true)
@@ -334,7 +334,7 @@ func (r *readStream) sendProgress(done bool) error {
 		progress.DecodeError = new(r.decodeError)
 	}
 	for _, span := range r.remaining {
-		if span.End != cli.NoEnd {
+		if span.End != operations.NoEnd {
 			progress.RemainingOffsets += max(span.End-span.Start, 0)
 		}
 	}

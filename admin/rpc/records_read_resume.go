@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/admin/internal/readcursor"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -26,7 +26,7 @@ func identifyTopic(ctx context.Context, name string) (checksum uint32, partition
 }
 
 // resume replaces the start and end in o with those of the request's cursor. It reports whether nothing remains.
-func (r *readStream) resume(req *v1.ReadRequest, o *cli.ReadOptions, partitions int32) (finished bool, err error) {
+func (r *readStream) resume(req *v1.ReadRequest, o *operations.ReadOptions, partitions int32) (finished bool, err error) {
 	cursor, err := readcursor.Parse(req.Cursor)
 	if err != nil {
 		return false, invalid("cursor: %v", err)
@@ -38,7 +38,7 @@ func (r *readStream) resume(req *v1.ReadRequest, o *cli.ReadOptions, partitions 
 		if p >= partitions { // the metadata lags; without its position, the partition would later pass for a new one
 			return false, kafkaproto.ErrLeaderNotAvailable.With("cursor: partition %d of topic %s is not known yet: retry", p, req.Topic)
 		}
-		if req.Follow != (span.End == cli.NoEnd) {
+		if req.Follow != (span.End == operations.NoEnd) {
 			return false, invalid("cursor: follow must be the same as in the request that returned it")
 		}
 	}
@@ -49,18 +49,18 @@ func (r *readStream) resume(req *v1.ReadRequest, o *cli.ReadOptions, partitions 
 	r.unstable = cursor.Unstable
 	r.incomplete = cursor.Incomplete
 	r.fixed = cursor.Fixed
-	o.End = cli.End{}
+	o.End = operations.End{}
 	if req.Follow {
 		resumeFollowing(cursor, o, partitions)
 	} else {
 		o.Ranges = cursor.Ranges
 	}
-	o.Start, err = cli.ParseStart("latest")
+	o.Start, err = operations.ParseStart("latest")
 	return len(cursor.Ranges) == 0 || req.Count > 0 && r.found >= req.Count, err
 }
 
 // resumeFollowing sets the start of each followed partition. One that the cursor lacks is new, and starts at 0.
-func resumeFollowing(cursor *readcursor.Cursor, o *cli.ReadOptions, partitions int32) {
+func resumeFollowing(cursor *readcursor.Cursor, o *operations.ReadOptions, partitions int32) {
 	all := !cursor.Fixed && len(o.Partitions)+len(o.Ranges) == 0
 	o.Ranges = nil
 	o.Positions = map[int32]int64{}
@@ -76,7 +76,7 @@ func resumeFollowing(cursor *readcursor.Cursor, o *cli.ReadOptions, partitions i
 
 // noteMissing marks the stream as incomplete if the log has less than the wanted ranges, before any cursor can pass the gap. Only a
 // cursor's ends are known to have existed.
-func (r *readStream) noteMissing(wanted map[int32]cli.OffsetRange, resumed bool) {
+func (r *readStream) noteMissing(wanted map[int32]operations.OffsetRange, resumed bool) {
 	for p, want := range wanted {
 		if got := r.remaining[p]; want.Start < min(got.Start, want.End) || resumed && got.End < want.End {
 			r.incomplete = true

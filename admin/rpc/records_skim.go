@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -110,7 +110,7 @@ func (s *skimmer) step(leader string, partition int32) error {
 }
 
 // pass advances the start of a range past a batch, or to its first matching record.
-func (s *skimmer) pass(b kafkaproto.Batch, span *cli.OffsetRange) error {
+func (s *skimmer) pass(b kafkaproto.Batch, span *operations.OffsetRange) error {
 	err := b.CheckCRC()
 	if err == nil && !b.IsControl() {
 		err = kafkaproto.Records(b, func(r kafkaproto.Record) error {

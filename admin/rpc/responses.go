@@ -12,7 +12,7 @@ import (
 // rows maps the field names of a response to its lists.
 type rows map[string]any
 
-// toResponse fills a message from the result of a function of package cli. Both have the same field names in JSON.
+// toResponse fills a message from the result of a function of package operations. Both have the same field names in JSON.
 func toResponse[M proto.Message](m M, result any) (M, error) {
 	return m, api.Convert(result, m)
 }

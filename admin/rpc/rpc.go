@@ -1,4 +1,4 @@
-// Package rpc implements the streambus.v1 services with the same functions of package cli that the command line uses. It has no listener:
+// Package rpc implements the streambus.v1 services with the same functions of package operations that the command line uses. It has no listener:
 // package admin serves it as gRPC, gRPC-Web and Connect, and admin/rest as JSON.
 //
 // Each call reaches the brokers as Kafka requests under the caller's principal (clients.go), so ACLs, quotas and limits are not repeated here.
@@ -22,10 +22,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
-	"github.com/streambus/streambus/admin/cli/doctor"
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/operations"
+	"github.com/streambus/streambus/admin/operations/doctor"
 	"github.com/streambus/streambus/security"
 )
 
@@ -59,7 +59,7 @@ type Options struct {
 	HealthRights func(security.Client) Rights
 	// Topics returns all topics that a user may describe, as this node's broker would, including all changes committed before the call. It
 	// returns nil if this node has no broker, and other nodes are then queried.
-	Topics func(context.Context, security.Client) cli.Topics
+	Topics func(context.Context, security.Client) operations.Topics
 	// Nodes are the brokers that are up, and DialNode connects to the API of one of them (WithNode).
 	Nodes    func() []int32
 	DialNode func(node int32) (net.Conn, error)
@@ -150,8 +150,8 @@ func WithRefusal(ctx context.Context, err error) context.Context {
 }
 
 // target returns the cluster client that acts as the user of a call.
-func target(ctx context.Context) cli.Target {
-	t, _ := ctx.Value(targetKey{}).(cli.Target)
+func target(ctx context.Context) operations.Target {
+	t, _ := ctx.Value(targetKey{}).(operations.Target)
 	return t
 }
 
@@ -173,7 +173,7 @@ func UserOf(ctx context.Context) (User, error) {
 
 // Target returns a cluster client that acts as the user of a context, for requests other than RPCs. release must be called when the request
 // is complete.
-func (s *Server) Target(ctx context.Context) (t cli.Target, release func(), err error) {
+func (s *Server) Target(ctx context.Context) (t operations.Target, release func(), err error) {
 	user, err := UserOf(ctx)
 	if err != nil {
 		return t, nil, err
@@ -239,7 +239,7 @@ func (s *Server) intercept(next connect.ServerFunc) connect.ServerFunc {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer context.AfterFunc(s.ending, func() { cancel(errStopping) })()
-		ctx = context.WithValue(cli.Fresh(ctx), targetKey{}, s.clients.targetOf(user.Client, kafka))
+		ctx = context.WithValue(operations.Fresh(ctx), targetKey{}, s.clients.targetOf(user.Client, kafka))
 		return next(context.WithValue(ctx, producerKey{}, kafka.producer), spec, stream)
 	}
 }

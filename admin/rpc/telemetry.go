@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -16,7 +16,7 @@ type telemetryService struct{ s *Server }
 // authorizeOnCluster returns an error unless the user may perform an operation on the cluster. It protects calls that have no equivalent
 // Kafka request.
 func authorizeOnCluster(ctx context.Context, operation, what string) error {
-	operations, err := cli.ClusterOperations(ctx, target(ctx))
+	operations, err := operations.ClusterOperations(ctx, target(ctx))
 	if err == nil && !slices.Contains(operations, operation) {
 		err = kafkaproto.ErrClusterAuthorizationFailed.With("%s: %s permission on the cluster is required", what, operation)
 	}

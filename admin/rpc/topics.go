@@ -6,25 +6,25 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 type topicService struct{ s *Server }
 
-var topicColumns = map[string]func(*cli.TopicSummary) column{
-	"name":              func(t *cli.TopicSummary) column { return text(t.Name) },
-	"partitions":        func(t *cli.TopicSummary) column { return number(int64(t.Partitions)) },
-	"replicationFactor": func(t *cli.TopicSummary) column { return number(int64(t.ReplicationFactor)) },
-	"sizeBytes":         func(t *cli.TopicSummary) column { return optionalNumber(t.SizeBytes) },
-	"retentionMs":       func(t *cli.TopicSummary) column { return retentionLimit(t, t.RetentionMs) },
-	"retentionBytes":    func(t *cli.TopicSummary) column { return retentionLimit(t, t.RetentionBytes) },
-	"cleanupPolicy":     func(t *cli.TopicSummary) column { return text(t.CleanupPolicy) },
+var topicColumns = map[string]func(*operations.TopicSummary) column{
+	"name":              func(t *operations.TopicSummary) column { return text(t.Name) },
+	"partitions":        func(t *operations.TopicSummary) column { return number(int64(t.Partitions)) },
+	"replicationFactor": func(t *operations.TopicSummary) column { return number(int64(t.ReplicationFactor)) },
+	"sizeBytes":         func(t *operations.TopicSummary) column { return optionalNumber(t.SizeBytes) },
+	"retentionMs":       func(t *operations.TopicSummary) column { return retentionLimit(t, t.RetentionMs) },
+	"retentionBytes":    func(t *operations.TopicSummary) column { return retentionLimit(t, t.RetentionBytes) },
+	"cleanupPolicy":     func(t *operations.TopicSummary) column { return text(t.CleanupPolicy) },
 }
 
 // retentionLimit sorts a topic without the delete policy as unlimited, because its retention configs have no effect.
-func retentionLimit(t *cli.TopicSummary, limit *int64) column {
+func retentionLimit(t *operations.TopicSummary, limit *int64) column {
 	if limit != nil && !strings.Contains(t.CleanupPolicy, "delete") {
 		limit = new(int64(-1))
 	}
@@ -33,15 +33,15 @@ func retentionLimit(t *cli.TopicSummary, limit *int64) column {
 
 // ListTopics implements v1.TopicServiceHandler.
 func (topicService) ListTopics(ctx context.Context, req *v1.ListTopicsRequest) (*v1.ListTopicsResponse, error) {
-	found, err := cli.ListTopics(ctx, target(ctx), cli.ListTopicsOptions{Internal: req.Internal})
+	found, err := operations.ListTopics(ctx, target(ctx), operations.ListTopicsOptions{Internal: req.Internal})
 	if err != nil {
 		return nil, err
 	}
-	found = slices.DeleteFunc(found, func(t cli.TopicSummary) bool { return !hasText(t.Name, req.Filter) })
+	found = slices.DeleteFunc(found, func(t operations.TopicSummary) bool { return !hasText(t.Name, req.Filter) })
 	order := req.OrderBy
-	sortName := func(t *cli.TopicSummary) string { return t.Name }
+	sortName := func(t *operations.TopicSummary) string { return t.Name }
 	if req.UserTopicsFirst {
-		found = slices.DeleteFunc(found, func(t cli.TopicSummary) bool { return t.Name == topicconfig.Topic && !req.Internal })
+		found = slices.DeleteFunc(found, func(t operations.TopicSummary) bool { return t.Name == topicconfig.Topic && !req.Internal })
 		sortName = internalLast
 		if ordersBy(order, "name") {
 			order = strings.TrimSuffix(order, "name") // pageOf then uses sortName
@@ -55,7 +55,7 @@ func (topicService) ListTopics(ctx context.Context, req *v1.ListTopicsRequest) (
 	}
 	list, next, err := pageOf(req, order, found, sortName, topicColumns)
 	if err == nil && req.Details && !byDetail {
-		err = cli.TopicList(list).AddDetails(ctx, target(ctx))
+		err = operations.TopicList(list).AddDetails(ctx, target(ctx))
 	}
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (topicService) ListTopics(ctx context.Context, req *v1.ListTopicsRequest) (
 }
 
 // internalLast returns a sort key. The tilde follows every character that a topic name may have.
-func internalLast(t *cli.TopicSummary) string {
+func internalLast(t *operations.TopicSummary) string {
 	if t.Internal || t.Name == topicconfig.Topic {
 		return "~" + t.Name
 	}
@@ -76,12 +76,12 @@ func (topicService) DescribeTopics(ctx context.Context, req *v1.DescribeTopicsRe
 	if err := checkNames("topics", req.Topics); err != nil {
 		return nil, err
 	}
-	describe := cli.DescribeTopics
+	describe := operations.DescribeTopics
 	if req.WithoutConfigs {
-		describe = cli.DescribeTopicsWithoutConfigs
+		describe = operations.DescribeTopicsWithoutConfigs
 	}
 	if req.MetadataOnly {
-		describe = cli.DescribeTopicMetadata
+		describe = operations.DescribeTopicMetadata
 	}
 	list, err := describe(ctx, target(ctx), distinct(req.Topics))
 	if len(list) == 0 && err != nil {
@@ -98,7 +98,7 @@ func (topicService) CreateTopic(ctx context.Context, req *v1.CreateTopicRequest)
 	if req.ReplicationFactor > 1<<15-1 {
 		return nil, kafkaproto.ErrInvalidReplicationFactor.With("replicationFactor %d is too large", req.ReplicationFactor)
 	}
-	o := cli.CreateTopicOptions{
+	o := operations.CreateTopicOptions{
 		Name: req.Topic, Partitions: req.Partitions, ReplicationFactor: int16(req.ReplicationFactor), Assignment: req.ReplicaAssignment,
 		Configs: pairs(req.Configs), IfNotExists: req.IfNotExists, DryRun: req.DryRun,
 	}
@@ -108,7 +108,7 @@ func (topicService) CreateTopic(ctx context.Context, req *v1.CreateTopicRequest)
 	if o.ReplicationFactor == 0 {
 		o.ReplicationFactor = -1
 	}
-	created, err := cli.CreateTopic(ctx, target(ctx), o)
+	created, err := operations.CreateTopic(ctx, target(ctx), o)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (topicService) AlterTopic(ctx context.Context, req *v1.AlterTopicRequest) (
 	if err := checkNames("topic", []string{req.Topic}); err != nil {
 		return nil, err
 	}
-	altered, err := cli.AlterTopic(ctx, target(ctx), cli.AlterTopicOptions{
+	altered, err := operations.AlterTopic(ctx, target(ctx), operations.AlterTopicOptions{
 		Name: req.Topic, Partitions: req.Partitions, Assignment: req.ReplicaAssignment, Configs: pairs(req.Configs), DeleteConfigs: req.DeleteConfigs, DryRun: req.DryRun,
 	})
 	if err != nil {
@@ -140,7 +140,7 @@ func (topicService) DeleteTopics(ctx context.Context, req *v1.DeleteTopicsReques
 	if req.DryRun {
 		return findTopics(ctx, req)
 	}
-	deleted, err := cli.DeleteTopics(ctx, target(ctx), cli.DeleteTopicsOptions{Names: req.Topics, IfExists: req.IfExists})
+	deleted, err := operations.DeleteTopics(ctx, target(ctx), operations.DeleteTopicsOptions{Names: req.Topics, IfExists: req.IfExists})
 	if deleted == nil || len(deleted.Deleted) == 0 && err != nil {
 		return nil, err
 	}
@@ -149,14 +149,14 @@ func (topicService) DeleteTopics(ctx context.Context, req *v1.DeleteTopicsReques
 
 // findTopics handles a dry run of DeleteTopics: it returns the topics that would be deleted.
 func findTopics(ctx context.Context, req *v1.DeleteTopicsRequest) (*v1.DeleteTopicsResponse, error) {
-	all, err := cli.ListTopics(ctx, target(ctx), cli.ListTopicsOptions{Internal: true})
+	all, err := operations.ListTopics(ctx, target(ctx), operations.ListTopicsOptions{Internal: true})
 	if err != nil {
 		return nil, err
 	}
 	resp := &v1.DeleteTopicsResponse{DryRun: true}
 	for _, name := range req.Topics {
 		switch {
-		case slices.ContainsFunc(all, func(t cli.TopicSummary) bool { return t.Name == name }):
+		case slices.ContainsFunc(all, func(t operations.TopicSummary) bool { return t.Name == name }):
 			resp.Deleted = append(resp.Deleted, name)
 		case req.IfExists:
 			resp.Missing = append(resp.Missing, name)
@@ -168,11 +168,11 @@ func findTopics(ctx context.Context, req *v1.DeleteTopicsRequest) (*v1.DeleteTop
 }
 
 // selected is some or all partitions of one topic.
-func selected(topic string, partitions []int32) ([]cli.PartitionSelection, error) {
+func selected(topic string, partitions []int32) ([]operations.PartitionSelection, error) {
 	if topic == "" {
 		return nil, invalid("topic: a name is empty")
 	}
-	return []cli.PartitionSelection{{Topic: topic, Partitions: slices.Compact(slices.Sorted(slices.Values(partitions)))}}, nil
+	return []operations.PartitionSelection{{Topic: topic, Partitions: slices.Compact(slices.Sorted(slices.Values(partitions)))}}, nil
 }
 
 // DescribePartitions implements v1.TopicServiceHandler.
@@ -181,7 +181,7 @@ func (topicService) DescribePartitions(ctx context.Context, req *v1.DescribePart
 	if err != nil {
 		return nil, err
 	}
-	list, err := cli.DescribePartitions(ctx, target(ctx), selection)
+	list, err := operations.DescribePartitions(ctx, target(ctx), selection)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -194,11 +194,11 @@ func (topicService) ElectLeaders(ctx context.Context, req *v1.ElectLeadersReques
 	if err != nil {
 		return nil, err
 	}
-	o := cli.ElectLeadersOptions{Partitions: selection, All: req.All, Type: req.Type, DryRun: req.DryRun}
+	o := operations.ElectLeadersOptions{Partitions: selection, All: req.All, Type: req.Type, DryRun: req.DryRun}
 	if o.Type == "" {
-		o.Type = cli.ElectionTypes[0]
+		o.Type = operations.ElectionTypes[0]
 	}
-	list, err := cli.ElectLeaders(ctx, target(ctx), o)
+	list, err := operations.ElectLeaders(ctx, target(ctx), o)
 	if list == nil && err != nil {
 		return nil, err
 	}
@@ -211,7 +211,7 @@ func (topicService) ListProducers(ctx context.Context, req *v1.ListProducersRequ
 	if err != nil {
 		return nil, err
 	}
-	list, err := cli.ListProducers(ctx, target(ctx), selection)
+	list, err := operations.ListProducers(ctx, target(ctx), selection)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}

@@ -5,17 +5,17 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 type transactionService struct{ s *Server }
 
-var transactionColumns = map[string]func(*cli.TransactionSummary) column{
-	"transactionalId": func(t *cli.TransactionSummary) column { return text(t.TransactionalID) },
-	"state":           func(t *cli.TransactionSummary) column { return text(t.State) },
-	"producerId":      func(t *cli.TransactionSummary) column { return number(t.ProducerID) },
-	"coordinator":     func(t *cli.TransactionSummary) column { return number(int64(t.Coordinator)) },
+var transactionColumns = map[string]func(*operations.TransactionSummary) column{
+	"transactionalId": func(t *operations.TransactionSummary) column { return text(t.TransactionalID) },
+	"state":           func(t *operations.TransactionSummary) column { return text(t.State) },
+	"producerId":      func(t *operations.TransactionSummary) column { return number(t.ProducerID) },
+	"coordinator":     func(t *operations.TransactionSummary) column { return number(int64(t.Coordinator)) },
 }
 
 // duration parses a field such as 15m. An empty field yields the default, otherwise.
@@ -36,14 +36,14 @@ func (transactionService) ListTransactions(ctx context.Context, req *v1.ListTran
 	if err != nil {
 		return nil, err
 	}
-	found, err := cli.ListTransactions(ctx, target(ctx), cli.ListTransactionsOptions{
+	found, err := operations.ListTransactions(ctx, target(ctx), operations.ListTransactionsOptions{
 		States: req.States, ProducerIDs: req.ProducerIds, LongerThan: longer, Pattern: containing(req.Filter),
 	})
 	if len(found) == 0 && err != nil {
 		return nil, err
 	}
 	resp := &v1.ListTransactionsResponse{Errors: errorsOf(err)}
-	list, next, err := pageOf(req, req.OrderBy, found, func(t *cli.TransactionSummary) string { return t.TransactionalID }, transactionColumns)
+	list, next, err := pageOf(req, req.OrderBy, found, func(t *operations.TransactionSummary) string { return t.TransactionalID }, transactionColumns)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (transactionService) DescribeTransactions(ctx context.Context, req *v1.Desc
 	if err := checkNames("transactionalIds", req.TransactionalIds); err != nil {
 		return nil, err
 	}
-	list, err := cli.DescribeTransactions(ctx, target(ctx), distinct(req.TransactionalIds))
+	list, err := operations.DescribeTransactions(ctx, target(ctx), distinct(req.TransactionalIds))
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -76,11 +76,11 @@ func (transactionService) FindHangingTransactions(ctx context.Context, req *v1.F
 	if err != nil {
 		return nil, err
 	}
-	o := cli.FindHangingOptions{Partitions: partitions, Broker: -1, MaxTimeout: longest}
+	o := operations.FindHangingOptions{Partitions: partitions, Broker: -1, MaxTimeout: longest}
 	if req.Broker != nil {
 		o.Broker = *req.Broker
 	}
-	list, err := cli.FindHangingTransactions(ctx, target(ctx), o)
+	list, err := operations.FindHangingTransactions(ctx, target(ctx), o)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (transactionService) AbortTransaction(ctx context.Context, req *v1.AbortTra
 	if req.StartOffset < 0 {
 		return nil, invalid("startOffset %d is negative", req.StartOffset)
 	}
-	aborted, err := cli.AbortTransaction(ctx, target(ctx), cli.AbortTransactionOptions{
+	aborted, err := operations.AbortTransaction(ctx, target(ctx), operations.AbortTransactionOptions{
 		Partition: selection[0], StartOffset: req.StartOffset, ProducerID: -1, ProducerEpoch: -1, CoordinatorEpoch: -1,
 	})
 	if err != nil {
@@ -110,7 +110,7 @@ func (transactionService) TerminateTransactions(ctx context.Context, req *v1.Ter
 	if err := checkNames("transactionalIds", req.TransactionalIds); err != nil {
 		return nil, err
 	}
-	list, err := cli.TerminateTransactions(ctx, target(ctx), req.TransactionalIds)
+	list, err := operations.TerminateTransactions(ctx, target(ctx), req.TransactionalIds)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}

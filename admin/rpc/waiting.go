@@ -4,7 +4,7 @@ import (
 	"context"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type waitingService struct{}
@@ -15,7 +15,7 @@ func (waitingService) ListWaitingRecords(ctx context.Context, req *v1.ListWaitin
 	if err != nil {
 		return nil, err
 	}
-	return waitingPage(cli.ListWaitingRecords(ctx, target(ctx), cli.WaitingOptions{Topics: selection, PageSize: int(req.PageSize), PageToken: req.PageToken}))
+	return waitingPage(operations.ListWaitingRecords(ctx, target(ctx), operations.WaitingOptions{Topics: selection, PageSize: int(req.PageSize), PageToken: req.PageToken}))
 }
 
 // ListBackoffRecords implements v1.WaitingServiceHandler.
@@ -27,11 +27,11 @@ func (waitingService) ListBackoffRecords(ctx context.Context, req *v1.ListBackof
 	if err != nil {
 		return nil, err
 	}
-	o := cli.WaitingOptions{Topics: selections, PageSize: int(req.PageSize), PageToken: req.PageToken}
-	return waitingPage(cli.ListBackoffRecords(ctx, target(ctx), req.Group, o))
+	o := operations.WaitingOptions{Topics: selections, PageSize: int(req.PageSize), PageToken: req.PageToken}
+	return waitingPage(operations.ListBackoffRecords(ctx, target(ctx), req.Group, o))
 }
 
-func waitingPage(page *cli.WaitingPage, err error) (*v1.WaitingPage, error) {
+func waitingPage(page *operations.WaitingPage, err error) (*v1.WaitingPage, error) {
 	if page == nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/security"
 )
@@ -87,7 +87,7 @@ func (v *visit) aclForm() *form {
 	return &form{To: "/access", Post: true, Button: "Add…", Fields: []field{
 		{Name: "principal", Label: "Principal (User:NAME, Group:NAME or User:*)", Value: given("principal"), Required: true},
 		{Name: "permission", Label: "Permission", Kind: "choice", Value: given("permission"), Choices: []string{"ALLOW", "DENY"}},
-		{Name: "operation", Label: "Operation", Kind: "choice", Value: given("operation"), Choices: cli.ACLOperations},
+		{Name: "operation", Label: "Operation", Kind: "choice", Value: given("operation"), Choices: operations.ACLOperations},
 		{Name: "resource", Label: "Resource type", Kind: "choice", Value: given("resource"), Choices: aclResources},
 		{Name: "name", Label: "Resource name (* for all)", Value: given("name"), Choices: v.topicSuggestions()},
 		{Name: "pattern", Label: "Pattern type", Kind: "choice", Value: given("pattern"), Choices: []string{"literal", "prefixed"}},
@@ -106,29 +106,29 @@ type aclMessage interface {
 	GetPermission() string
 }
 
-func aclOf(a aclMessage) cli.ACL {
-	return cli.ACL{
+func aclOf(a aclMessage) operations.ACL {
+	return operations.ACL{
 		ResourceType: a.GetResourceType(), ResourceName: a.GetResourceName(), PatternType: a.GetPatternType(),
 		Principal: a.GetPrincipal(), Host: a.GetHost(), Operation: a.GetOperation(), Permission: a.GetPermission(),
 	}
 }
 
-func aclCells(a cli.ACL) []cell {
+func aclCells(a operations.ACL) []cell {
 	permission := badge(good, "Allow")
 	if a.Permission == "DENY" {
 		permission = badge(bad, "Deny")
 	}
 	return []cell{
-		withProblems(text(exactName(a.Principal)), cli.PrincipalProblems(a.Principal)), permission, text(a.Operation), text(sourceName(a.ResourceType)),
-		withProblems(text(exactName(a.ResourceName)), a.ResourceProblems()), text(strings.ToLower(a.PatternType)), withProblems(text(exactName(a.Host)), cli.HostProblems(a.Host)),
+		withProblems(text(exactName(a.Principal)), operations.PrincipalProblems(a.Principal)), permission, text(a.Operation), text(sourceName(a.ResourceType)),
+		withProblems(text(exactName(a.ResourceName)), a.ResourceProblems()), text(strings.ToLower(a.PatternType)), withProblems(text(exactName(a.Host)), operations.HostProblems(a.Host)),
 	}
 }
 
-func describeACL(a cli.ACL) string {
+func describeACL(a operations.ACL) string {
 	return "ACL " + strings.Join([]string{a.Permission, a.Operation, "on", sourceName(a.ResourceType), exactName(a.ResourceName), "for", exactName(a.Principal)}, " ")
 }
 
-func aclTable(list ...cli.ACL) *table {
+func aclTable(list ...operations.ACL) *table {
 	t := &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host")}
 	for _, a := range list {
 		t.addRow(aclCells(a)...)
@@ -175,9 +175,9 @@ func (v *visit) aclFromForm() (*v1.AddACLsRequest, error) {
 func addACL(v *visit) (*plan, error) {
 	v.access("New ACL")
 	r, err := v.aclFromForm()
-	var added []cli.ACL
+	var added []operations.ACL
 	if err == nil {
-		added, err = (&cli.ACLSelection{
+		added, err = (&operations.ACLSelection{
 			Topics: r.Topics, Groups: r.Groups, TransactionalIDs: r.TransactionalIds, DelegationTokens: r.DelegationTokens, Users: r.Users, Cluster: r.Cluster,
 			Pattern: r.Pattern, AllowPrincipals: r.AllowPrincipals, AllowHosts: r.AllowHosts, DenyPrincipals: r.DenyPrincipals, DenyHosts: r.DenyHosts,
 			Operations: r.Operations,
@@ -243,7 +243,7 @@ func removeACL(v *visit) (*plan, error) {
 	return p, v.previewSoleACL(p, a, true)
 }
 
-func aclCommand(verb string, a cli.ACL, options ...string) string {
+func aclCommand(verb string, a operations.ACL, options ...string) string {
 	resource := []string{"--cluster"}
 	if a.ResourceType != "CLUSTER" {
 		flag := map[string]string{"TOPIC": "--topic", "GROUP": "--group", "TRANSACTIONAL_ID": "--transactional-id", "DELEGATION_TOKEN": "--delegation-token", "USER": "--user-principal"}

@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // listACLs lists all ACLs for a type of resource, or for every type if that is empty.
-func (v *visit) listACLs(resourceType string) (list []cli.ACL, err error) {
+func (v *visit) listACLs(resourceType string) (list []operations.ACL, err error) {
 	request := &v1.ListACLsRequest{PageSize: maxNames}
 	for {
 		found, err := invoke[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
@@ -52,7 +52,7 @@ func (v *visit) allowEveryoneClause() string {
 
 // previewSoleACL warns if a resource gets its first ACL or loses its last, which changes every user's access under allowEveryone.
 // That holds even if the principal or the host matches no client.
-func (v *visit) previewSoleACL(p *plan, a cli.ACL, removing bool) error {
+func (v *visit) previewSoleACL(p *plan, a operations.ACL, removing bool) error {
 	if len(a.ResourceProblems()) > 0 {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (v *visit) previewSoleACL(p *plan, a cli.ACL, removing bool) error {
 		return nil
 	}
 	existing, err := v.listACLs(a.ResourceType)
-	if err != nil || slices.ContainsFunc(existing, func(other cli.ACL) bool { return coversName(other, a) && (other != a || !removing) }) {
+	if err != nil || slices.ContainsFunc(existing, func(other operations.ACL) bool { return coversName(other, a) && (other != a || !removing) }) {
 		return err
 	}
 	warning := &banner{warn, "Locks out", clause + "every user can now access the matching resources that have no ACL. " +
@@ -76,12 +76,12 @@ func (v *visit) previewSoleACL(p *plan, a cli.ACL, removing bool) error {
 }
 
 // previewDenial lists the ALLOW ACLs that a new DENY overrides, and so the principals that lose access.
-func (v *visit) previewDenial(p *plan, deny cli.ACL) error {
+func (v *visit) previewDenial(p *plan, deny operations.ACL) error {
 	existing, err := v.listACLs(deny.ResourceType)
 	if err != nil {
 		return err
 	}
-	overridden := slices.DeleteFunc(existing, func(a cli.ACL) bool { return !overrides(deny, a) })
+	overridden := slices.DeleteFunc(existing, func(a operations.ACL) bool { return !overrides(deny, a) })
 	var principals []string
 	for _, a := range overridden {
 		principals = append(principals, a.Principal)
@@ -122,26 +122,28 @@ func isGroup(principal string) bool { return strings.HasPrefix(principal, "Group
 var impliedBy = map[string][]string{"DESCRIBE": {"READ", "WRITE", "DELETE", "ALTER"}, "DESCRIBE_CONFIGS": {"ALTER_CONFIGS"}}
 
 // overrides reports whether some request can match both ACLs.
-func overrides(deny, allow cli.ACL) bool {
-	either := func(covers func(a, b cli.ACL) bool) bool { return covers(deny, allow) || covers(allow, deny) }
+func overrides(deny, allow operations.ACL) bool {
+	either := func(covers func(a, b operations.ACL) bool) bool { return covers(deny, allow) || covers(allow, deny) }
 	return allow.Permission == "ALLOW" && allow.ResourceType == deny.ResourceType && either(coversName) && either(coversPrincipal) && either(coversHost) &&
 		(either(coversOperation) || slices.Contains(impliedBy[deny.Operation], allow.Operation))
 }
 
-func coversName(a, b cli.ACL) bool {
+func coversName(a, b operations.ACL) bool {
 	if a.PatternType == "PREFIXED" {
 		return strings.HasPrefix(b.ResourceName, a.ResourceName)
 	}
 	return a.ResourceName == "*" || a.ResourceName == b.ResourceName && b.PatternType != "PREFIXED"
 }
 
-func coversPrincipal(a, b cli.ACL) bool {
+func coversPrincipal(a, b operations.ACL) bool {
 	return a.Principal == allUsers || a.Principal == b.Principal || isGroup(a.Principal)
 }
 
-func coversOperation(a, b cli.ACL) bool { return a.Operation == "ALL" || a.Operation == b.Operation }
+func coversOperation(a, b operations.ACL) bool {
+	return a.Operation == "ALL" || a.Operation == b.Operation
+}
 
-func coversHost(a, b cli.ACL) bool {
+func coversHost(a, b operations.ACL) bool {
 	network, _ := netip.ParsePrefix(a.Host) // contains nothing if the host is not a range
 	first, _, _ := strings.Cut(b.Host, "/")
 	address, _ := netip.ParseAddr(first)

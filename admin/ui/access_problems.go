@@ -3,16 +3,16 @@ package ui
 import (
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // problemBanner explains why a rule does not match what it appears to.
-func problemBanner(problems cli.NameProblems) *banner {
+func problemBanner(problems operations.NameProblems) *banner {
 	return &banner{warn, "Check the name", strings.Join(problems, ". ") + "."}
 }
 
 // warnOfNames puts the problems of a plan's names before its preview, and opens its editor. The plan can still be confirmed.
-func (v *visit) warnOfNames(p *plan, problems cli.NameProblems) {
+func (v *visit) warnOfNames(p *plan, problems operations.NameProblems) {
 	if len(problems) == 0 {
 		return
 	}
@@ -25,7 +25,7 @@ func (v *visit) warnOfNames(p *plan, problems cli.NameProblems) {
 }
 
 // withProblems marks the cell of a name, which then opens to show the problems.
-func withProblems(c cell, problems cli.NameProblems) cell {
+func withProblems(c cell, problems operations.NameProblems) cell {
 	if len(problems) > 0 {
 		c.Class, c.Note, c.Detail = "long warn", "check the name", problemBanner(problems).Text
 	}

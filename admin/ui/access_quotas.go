@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // quotas lists the quotas of users, client IDs and IP addresses.
@@ -24,7 +24,7 @@ func quotas(v *visit) error {
 	}
 	list := v.add("")
 	list.Table = &table{Head: head("User", "Client ID", "IP address", "Quota", "Value", ""), Empty: "No quotas."}
-	if only != (cli.QuotaEntity{}) {
+	if only != (operations.QuotaEntity{}) {
 		list.addLine("faint", link{"Only some quotas are shown. ", ""}, link{"All quotas", "/access/quotas"})
 	}
 	changes := v.allowed().withCluster("ALTER_CONFIGS")
@@ -37,8 +37,8 @@ func quotas(v *visit) error {
 				remove = cell{Text: "Remove…", To: buildURL("/access/quotas/remove", append(entityQuery(e), "quota", name)...)}
 			}
 			rows = append(rows, []cell{
-				withProblems(quotaOf(e.GetUser(), e.DefaultUser), cli.QuotaEntity{User: e.GetUser()}.Problems()),
-				withProblems(quotaOf(e.GetClientId(), e.DefaultClientId), cli.QuotaEntity{ClientID: e.GetClientId()}.Problems()),
+				withProblems(quotaOf(e.GetUser(), e.DefaultUser), operations.QuotaEntity{User: e.GetUser()}.Problems()),
+				withProblems(quotaOf(e.GetClientId(), e.DefaultClientId), operations.QuotaEntity{ClientID: e.GetClientId()}.Problems()),
 				quotaOf(e.GetIp(), e.DefaultIp), text(name), configCell(name, strconv.FormatFloat(q.Quotas[name], 'f', -1, 64)), remove,
 			})
 		}
@@ -70,16 +70,16 @@ func entityQuery(e *v1.QuotaEntity) []string {
 }
 
 // linkedEntity reads the parameters of entityQuery.
-func (v *visit) linkedEntity() cli.QuotaEntity {
+func (v *visit) linkedEntity() operations.QuotaEntity {
 	defaults := v.r.Form["default"]
-	return cli.QuotaEntity{
+	return operations.QuotaEntity{
 		User: v.exact("user"), ClientID: v.exact("client"), IP: v.exact("ip"),
 		DefaultUser: slices.Contains(defaults, "user"), DefaultClientID: slices.Contains(defaults, "client"), DefaultIP: slices.Contains(defaults, "ip"),
 	}
 }
 
 // typedEntity reads the entity of quotaForm.
-func (v *visit) typedEntity() (e cli.QuotaEntity) {
+func (v *visit) typedEntity() (e operations.QuotaEntity) {
 	read := func(field string) (name string, isDefault bool) {
 		if v.get(field) == defaultEntity {
 			return "", true
@@ -97,7 +97,7 @@ func (v *visit) quotaForm() *form {
 	return &form{To: "/access/quotas", Post: true, Button: "Set…", Fields: []field{
 		{Name: "user", Label: "User (* for default)", Value: given("user")}, {Name: "client", Label: "Client ID (* for default)", Value: given("client")},
 		{Name: "ip", Label: "IP address (* for default)", Value: given("ip")},
-		{Name: "quota", Label: "Quota", Kind: "choice", Value: given("quota"), Choices: cli.QuotaNames}, {Name: "value", Label: "Value", Value: given("value"), Hint: "Empty to remove"},
+		{Name: "quota", Label: "Quota", Kind: "choice", Value: given("quota"), Choices: operations.QuotaNames}, {Name: "value", Label: "Value", Value: given("value"), Hint: "Empty to remove"},
 	}}
 }
 
@@ -105,7 +105,7 @@ func (v *visit) quotaForm() *form {
 func setQuota(v *visit) (*plan, error) {
 	v.access("Set quota")
 	entity, value := v.typedEntity(), v.get("value")
-	var problems cli.NameProblems
+	var problems operations.NameProblems
 	if value != "" {
 		problems = entity.Problems()
 	}
@@ -130,9 +130,9 @@ func removeQuota(v *visit) (*plan, error) {
 }
 
 // planQuota previews a new value of the form's quota. An empty one removes it.
-func (v *visit) planQuota(e cli.QuotaEntity, value string, force bool) (*plan, error) {
+func (v *visit) planQuota(e operations.QuotaEntity, value string, force bool) (*plan, error) {
 	quota := v.get("quota")
-	if !slices.Contains(cli.QuotaNames, quota) {
+	if !slices.Contains(operations.QuotaNames, quota) {
 		return nil, invalid("unknown quota %.40q", quota)
 	}
 	request := &v1.AlterQuotasRequest{

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli/debug"
+	"github.com/streambus/streambus/admin/bundle"
 )
 
 // bundleForm describes the contents of a support bundle, and offers it as a download.
@@ -44,9 +44,9 @@ func collectBundle(v *visit) error {
 		v.offerBundle("5")
 		return err
 	}
-	var files []debug.File
+	var files []bundle.File
 	for _, f := range found.Files {
-		files = append(files, debug.File{Name: f.Name, Content: f.Content})
+		files = append(files, bundle.File{Name: f.Name, Content: f.Content})
 	}
 	var missing []string
 	for _, e := range found.Errors {
@@ -54,12 +54,12 @@ func collectBundle(v *visit) error {
 	}
 	var out bytes.Buffer
 	now := time.Now()
-	if err := debug.WriteBundle(&out, files, missing, now); err != nil {
+	if err := bundle.Write(&out, files, missing, now); err != nil {
 		return err
 	}
 	v.streamed = true
 	v.w.Header().Set("Content-Type", "application/gzip")
-	v.w.Header().Set("Content-Disposition", `attachment; filename="`+debug.BundleName(now)+`"`)
+	v.w.Header().Set("Content-Disposition", `attachment; filename="`+bundle.Name(now)+`"`)
 	v.w.Header().Set("Content-Length", strconv.Itoa(out.Len()))
 	_, _ = v.w.Write(out.Bytes())
 	return nil

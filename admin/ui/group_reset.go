@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/rpc"
 )
 
@@ -72,12 +72,12 @@ func resetGroup(v *visit) (*plan, error) {
 
 // explainReset adds what the table of a preview does not show. It reports whether the user is authorized.
 func (v *visit) explainReset(group string, c offsetChanges, preview *part) bool {
-	deletes := slices.ContainsFunc(c.rows, func(o *v1.ResetOffset) bool { return o.Before != nil && o.Offset == cli.NoOffset })
-	creates := slices.ContainsFunc(c.rows, func(o *v1.ResetOffset) bool { return o.Before == nil && o.Offset != cli.NoOffset })
+	deletes := slices.ContainsFunc(c.rows, func(o *v1.ResetOffset) bool { return o.Before != nil && o.Offset == operations.NoOffset })
+	creates := slices.ContainsFunc(c.rows, func(o *v1.ResetOffset) bool { return o.Before == nil && o.Offset != operations.NoOffset })
 	if deletes {
 		preview.addLine("", link{"Where a partition has no offset, consumers start as those of a new group do.", ""})
 	}
-	found, err := invoke[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: []string{group}, View: string(cli.GroupState)})
+	found, err := invoke[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: []string{group}, View: string(operations.GroupState)})
 	if err != nil && rpc.DetailOf(rpc.Error(err)).Name == "GROUP_ID_NOT_FOUND" {
 		preview.addLine("caution", link{"Group " + exactName(group) + " does not exist, so this reset creates it as a consumer group.", ""})
 	}
@@ -175,9 +175,9 @@ func resetTable(before string, offsets []*v1.ResetOffset) *table {
 		switch {
 		case o.Offset == previous:
 			effect = "unchanged"
-		case previous == cli.NoOffset:
+		case previous == operations.NoOffset:
 			effect = "first offset"
-		case o.Offset == cli.NoOffset:
+		case o.Offset == operations.NoOffset:
 			effect = "delete"
 		case o.Offset > previous:
 			effect = "skip " + grouped(o.Offset-previous)
@@ -190,8 +190,8 @@ func resetTable(before string, offsets []*v1.ResetOffset) *table {
 }
 
 func offsetCell(offset int64) cell {
-	if offset == cli.NoOffset {
-		return numeric(cli.NoOffsetText)
+	if offset == operations.NoOffset {
+		return numeric(operations.NoOffsetText)
 	}
 	return number(offset)
 }

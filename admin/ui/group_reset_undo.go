@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/topicname"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -51,7 +51,7 @@ func parseOffsetChanges(list []string) (offsetChanges, error) {
 			if _, err := fmt.Sscanf(word, "%d:%d:%d", &o.Partition, &o.Offset, o.Before); err != nil {
 				return c, invalid("the offsets %.60q are malformed", word)
 			}
-			if *o.Before == cli.NoOffset {
+			if *o.Before == operations.NoOffset {
 				o.Before = nil
 			}
 			c.rows = append(c.rows, o)
@@ -62,7 +62,7 @@ func parseOffsetChanges(list []string) (offsetChanges, error) {
 
 func previousOffset(o *v1.ResetOffset) int64 {
 	if o.Before == nil {
-		return cli.NoOffset
+		return operations.NoOffset
 	}
 	return *o.Before
 }
@@ -189,7 +189,7 @@ func resetResult(v *visit) error {
 func (v *visit) restoreCommand(group string, c offsetChanges) string {
 	var rows strings.Builder
 	for _, o := range c.rows {
-		offset := cli.NoOffsetText
+		offset := operations.NoOffsetText
 		if o.Before != nil {
 			offset = strconv.FormatInt(*o.Before, 10)
 		}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/plans"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // compat-tests/console_plans_test.go tries each of these routes in a browser.
@@ -31,9 +31,9 @@ func TestEveryChangeHasAPlanner(t *testing.T) {
 }
 
 func TestDenyOverridesOverlappingACLs(t *testing.T) {
-	parse := func(permission, text string) cli.ACL {
+	parse := func(permission, text string) operations.ACL {
 		f := strings.Fields(text)
-		return cli.ACL{Permission: permission, ResourceType: "TOPIC", PatternType: f[0], ResourceName: f[1], Principal: f[2], Host: f[3], Operation: f[4]}
+		return operations.ACL{Permission: permission, ResourceType: "TOPIC", PatternType: f[0], ResourceName: f[1], Principal: f[2], Host: f[3], Operation: f[4]}
 	}
 	allow := parse("ALLOW", "PREFIXED ord User:a 10.0.0.0/8 READ")
 	for deny, want := range map[string]bool{

@@ -5,7 +5,7 @@ import (
 	"net/url"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/schema/client"
 )
 
@@ -43,7 +43,7 @@ func (v *visit) sampleNewest(t *v1.TopicDescription) []row {
 	if last == nil {
 		return nil
 	}
-	s := v.newSearch(&v1.ReadRequest{Topic: t.Name, Ranges: cli.FormatRanges(last)}, sampledOffsets)
+	s := v.newSearch(&v1.ReadRequest{Topic: t.Name, Ranges: operations.FormatRanges(last)}, sampledOffsets)
 	_ = s.runFor(t, "", initialSearchTimeout) // a user may write without permission to read
 	return s.rows
 }

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 var orderLabels = map[string]string{"newest": "Newest first", "oldest": "Oldest first"}
@@ -169,7 +169,7 @@ func (s *search) status() *searchStatus {
 
 func (v *visit) recordCommands(request *v1.ReadRequest, decodeValues bool) {
 	from := "--offset"
-	if _, err := cli.ParseStart(request.From); err != nil {
+	if _, err := operations.ParseStart(request.From); err != nil {
 		from = "--timestamp"
 	}
 	selection := flags(from, request.From, "--until", request.Until, "--partition", ids(request.Partitions), "--range", strings.Join(request.Ranges, ","))

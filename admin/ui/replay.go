@@ -15,7 +15,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/topicname"
 )
 
@@ -47,7 +47,7 @@ func (p recordPosition) addTo(within ranges) {
 	if !ok {
 		span.Start = p.offset
 	}
-	within[p.partition] = cli.OffsetRange{Start: min(span.Start, p.offset), End: max(span.End, p.offset+1)}
+	within[p.partition] = operations.OffsetRange{Start: min(span.Start, p.offset), End: max(span.End, p.offset+1)}
 }
 
 func parseRecordPosition(text string) (recordPosition, error) {
@@ -101,7 +101,7 @@ func (r *replay) restrict(at string) {
 }
 
 func (r *replay) formatRanges(of ranges) string {
-	return strings.Join(r.times.AppendTo(cli.FormatRanges(of)), ",")
+	return strings.Join(r.times.AppendTo(operations.FormatRanges(of)), ",")
 }
 
 // keepsPartitions reports whether records go to the partition that they came from. With another partition count, their keys belong elsewhere.
@@ -330,7 +330,7 @@ func (p *replayCount) destinations(source *v1.TopicDescription, targets map[stri
 		preview.Table.addRow(cell{Text: name, To: topicPage(name, "")}, number(p.counts[name]), note)
 	}
 	pinned.Set("records", strconv.FormatInt(records, 10))
-	preview.addLine("faint", link{"Offsets: " + shortened(strings.Join(cli.FormatRanges(p.initial), ", "), shortValue) + ". Later records are not replayed.", ""})
+	preview.addLine("faint", link{"Offsets: " + shortened(strings.Join(operations.FormatRanges(p.initial), ", "), shortValue) + ". Later records are not replayed.", ""})
 	if p.times != nil && p.times.Start > 0 {
 		preview.addLine("faint", link{"From " + describeTime(time.UnixMilli(p.times.Start)) + ".", ""})
 	}

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/plans"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/internal/text/timetext"
 	"github.com/streambus/streambus/internal/text/topicname"
@@ -52,7 +52,7 @@ func latestPosition(saved *replayCheckpoint, button string) string {
 // countOffsets returns 0 for malformed ranges, which the read rejects.
 func countOffsets(at string) int64 {
 	offsets, _, _ := timetext.CutRange(strings.Split(at, ","))
-	spans, _ := cli.ParseRanges(offsets)
+	spans, _ := operations.ParseRanges(offsets)
 	return offsetCount(spans)
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/delivery"
 	"github.com/streambus/streambus/admin/internal/plans"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func startReplay(remaining ranges, pinned url.Values) (*replayRun, *httptest.ResponseRecorder) {
@@ -31,7 +31,7 @@ func startReplay(remaining ranges, pinned url.Values) (*replayRun, *httptest.Res
 func TestReplayResumesWithUnwrittenRecords(t *testing.T) {
 	remaining := ranges{}
 	for p := range int32(4000) {
-		remaining[p] = cli.OffsetRange{Start: 5, End: 9}
+		remaining[p] = operations.OffsetRange{Start: 5, End: 9}
 	}
 	r, page := startReplay(remaining, nil)
 	if err := r.Send(&v1.ReadResponse{Record: &v1.Record{Partition: ptr(int32(0)), Offset: ptr(int64(5))}}); err != nil {

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/plans"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/internal/schema/formats"
 	"github.com/streambus/streambus/kafkaproto"
@@ -170,7 +170,7 @@ func checkSchema(v *visit, subject string, schema *schemaVersion) (*plan, error)
 		},
 	}
 	if latest.Version == 0 {
-		v.warnOfNames(p, cli.SubjectProblems(subject))
+		v.warnOfNames(p, operations.SubjectProblems(subject))
 	}
 	return p, nil
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/readcursor"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
@@ -104,7 +104,7 @@ func (v *visit) selection(topic string) (*v1.ReadRequest, error) {
 
 // pinAge replaces an age with its time, so that the links of a page keep its range.
 func pinAge(position string) string {
-	_, notOffset := cli.ParseStart(position)
+	_, notOffset := operations.ParseStart(position)
 	if at, err := timetext.Parse(position, time.Now()); err == nil && notOffset != nil {
 		return timetext.Format(at)
 	}
@@ -208,7 +208,7 @@ func (s *search) begin(ctx context.Context, t *v1.TopicDescription, cursor strin
 // Otherwise its export and its replay would count back again, and take other records than the listed ones.
 func (s *search) pinOffsets() {
 	r := s.selection
-	at := s.Times.AppendTo(cli.FormatRanges(s.unread))
+	at := s.Times.AppendTo(operations.FormatRanges(s.unread))
 	if len(s.unread) > 0 && len(buildURL("", "at", strings.Join(at, ","))) <= maxRangesBytes/2 {
 		s.selection = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: at, Announce: true}
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
@@ -87,7 +87,7 @@ func (s *search) seed(ctx context.Context) error {
 	before := ranges{}
 	for p, span := range newer {
 		if start := s.unread[p].Start; start < span.Start {
-			before[p] = cli.OffsetRange{Start: start, End: span.Start}
+			before[p] = operations.OffsetRange{Start: start, End: span.Start}
 		}
 	}
 	if len(before) > 0 {
@@ -105,7 +105,7 @@ func (s *search) settle(ctx context.Context, n int) (needed ranges, err error) {
 	last := s.candidates[n-1].key
 	if s.oldestFirst {
 		needed = maps.Clone(s.unread)
-		maps.DeleteFunc(needed, func(p int32, span cli.OffsetRange) bool {
+		maps.DeleteFunc(needed, func(p int32, span operations.OffsetRange) bool {
 			return s.compare(sortKey{s.reached[p], recordPosition{p, span.Start}}, last) > 0
 		})
 	} else {
@@ -129,22 +129,22 @@ func (s *search) unreadSince(ctx context.Context, timestamp int64) (ranges, erro
 	from := timetext.Format(time.UnixMilli(min(min(timestamp, maxLookup)+s.delay.Milliseconds(), maxLookup)))
 	since, _, err := s.v.resolve(ctx, &v1.ReadRequest{Topic: s.selection.Topic, From: from, Partitions: slices.Collect(maps.Keys(s.unread))})
 	for p, span := range since {
-		since[p] = cli.OffsetRange{Start: max(span.Start, s.unread[p].Start), End: s.unread[p].End}
+		since[p] = operations.OffsetRange{Start: max(span.Start, s.unread[p].Start), End: s.unread[p].End}
 	}
 	maps.DeleteFunc(since, isEmptyRange)
 	return since, err
 }
 
-func isEmptyRange(_ int32, span cli.OffsetRange) bool { return span.Start >= span.End }
+func isEmptyRange(_ int32, span operations.OffsetRange) bool { return span.Start >= span.End }
 
 // window returns about size offsets, in equal parts from the end of each range at which the search begins.
 func (s *search) window(of ranges, size int64) ranges {
 	window := ranges{}
 	for p, span := range of {
 		step := min((size-1)/int64(len(of))+1, span.End-span.Start)
-		window[p] = cli.OffsetRange{Start: span.End - step, End: span.End}
+		window[p] = operations.OffsetRange{Start: span.End - step, End: span.End}
 		if s.oldestFirst {
-			window[p] = cli.OffsetRange{Start: span.Start, End: span.Start + step}
+			window[p] = operations.OffsetRange{Start: span.Start, End: span.Start + step}
 		}
 	}
 	return window
@@ -153,9 +153,9 @@ func (s *search) window(of ranges, size int64) ranges {
 func (s *search) markRead(window ranges) {
 	for p, span := range window {
 		if s.oldestFirst {
-			s.unread[p] = cli.OffsetRange{Start: span.End, End: s.unread[p].End}
+			s.unread[p] = operations.OffsetRange{Start: span.End, End: s.unread[p].End}
 		} else {
-			s.unread[p] = cli.OffsetRange{Start: s.unread[p].Start, End: span.Start}
+			s.unread[p] = operations.OffsetRange{Start: s.unread[p].Start, End: span.Start}
 		}
 	}
 	maps.DeleteFunc(s.unread, isEmptyRange)
@@ -163,7 +163,7 @@ func (s *search) markRead(window ranges) {
 
 func (s *search) read(ctx context.Context, window ranges) error {
 	r := s.selection
-	s.request = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: s.Times.AppendTo(cli.FormatRanges(window))}
+	s.request = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: s.Times.AppendTo(operations.FormatRanges(window))}
 	s.ctx = ctx
 	s.admitted = 0
 	s.undecodedBefore = s.undecoded

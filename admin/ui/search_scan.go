@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
-type ranges = map[int32]cli.OffsetRange
+type ranges = map[int32]operations.OffsetRange
 
 func offsetCount(of ranges) (n int64) {
 	for _, span := range of {
@@ -32,7 +32,7 @@ type scan struct {
 
 func (s *scan) applyProgress(p *v1.ReadProgress) {
 	offsets, times, _ := timetext.CutRange(p.Remaining) // the API has formatted them
-	s.remaining, _ = cli.ParseRanges(offsets)
+	s.remaining, _ = operations.ParseRanges(offsets)
 	s.done = p.Done
 	s.note(p)
 	if s.initial == nil {
@@ -42,7 +42,7 @@ func (s *scan) applyProgress(p *v1.ReadProgress) {
 }
 
 func (s *scan) advance(past *v1.Record) {
-	s.remaining[past.GetPartition()] = cli.OffsetRange{Start: past.GetOffset() + 1, End: s.remaining[past.GetPartition()].End}
+	s.remaining[past.GetPartition()] = operations.OffsetRange{Start: past.GetOffset() + 1, End: s.remaining[past.GetPartition()].End}
 }
 
 // rangeProbe is a scan that ends before its first record.

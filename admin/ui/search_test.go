@@ -18,7 +18,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
@@ -43,7 +43,7 @@ func (m *modelTopic) add(partition int, timestamp int64, value string) {
 // selected returns the offsets and timestamps that a request selects, as the API defines them.
 func (m *modelTopic) selected(request *v1.ReadRequest) (ranges, *timetext.Range) {
 	offsets, times, _ := timetext.CutRange(request.Ranges)
-	spans, _ := cli.ParseRanges(offsets)
+	spans, _ := operations.ParseRanges(offsets)
 	from, notTime := timetext.Parse(request.From, time.Time{})
 	if until, err := timetext.Parse(request.Until, time.Time{}); err == nil {
 		times = &timetext.Range{Start: max(from.UnixMilli(), 0), End: until.UnixMilli() + 1}
@@ -52,12 +52,12 @@ func (m *modelTopic) selected(request *v1.ReadRequest) (ranges, *timetext.Range)
 		if len(offsets) > 0 || (len(request.Partitions) > 0 && !slices.Contains(request.Partitions, int32(p))) {
 			continue
 		}
-		span := cli.OffsetRange{End: int64(len(records))}
+		span := operations.OffsetRange{End: int64(len(records))}
 		for notTime == nil && span.Start < span.End && records[span.Start].GetTimestamp() < from.UnixMilli() {
 			span.Start++
 		}
 		if request.Follow {
-			span = cli.OffsetRange{Start: span.End, End: cli.NoEnd}
+			span = operations.OffsetRange{Start: span.End, End: operations.NoEnd}
 		}
 		spans[int32(p)] = span
 	}
@@ -71,7 +71,7 @@ func matches(r *v1.Record, filter string, times *timetext.Range) bool {
 func (m *modelTopic) Read(_ context.Context, request *v1.ReadRequest, stream v1.RecordServiceReadServerStream) error {
 	spans, times := m.selected(request)
 	if request.Announce {
-		return stream.Send(&v1.ReadResponse{Progress: &v1.ReadProgress{Remaining: times.AppendTo(cli.FormatRanges(spans))}})
+		return stream.Send(&v1.ReadResponse{Progress: &v1.ReadProgress{Remaining: times.AppendTo(operations.FormatRanges(spans))}})
 	}
 	failsAfter := int64(-1)
 	if m.random.Float64() < m.failures {
@@ -88,7 +88,7 @@ func (m *modelTopic) Read(_ context.Context, request *v1.ReadRequest, stream v1.
 				return err
 			}
 		}
-		spans[p] = cli.OffsetRange{Start: spans[p].Start + 1, End: spans[p].End}
+		spans[p] = operations.OffsetRange{Start: spans[p].Start + 1, End: spans[p].End}
 		maps.DeleteFunc(spans, isEmptyRange)
 	}
 	return nil

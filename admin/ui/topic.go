@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // pageSize is how many rows a list has.
@@ -55,7 +55,7 @@ func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
 		}
 	}
 	if p := t.Packing; p != nil {
-		saving := cli.PackingSaving{Brokers: p.Brokers, ReceivedBytes: p.ReceivedBytes, SavedBytes: p.SavedBytes}
+		saving := operations.PackingSaving{Brokers: p.Brokers, ReceivedBytes: p.ReceivedBytes, SavedBytes: p.SavedBytes}
 		percent, detail := saving.Describe(func(n int64) string { return formatBytes(float64(n)) })
 		v.Summary = append(v.Summary, stat{"Saved by packing", cell{Text: percent, Note: detail}})
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -102,7 +102,7 @@ func resolveDeletion(v *visit, t *v1.TopicDescription, preview *part) ([]*v1.Del
 			offsets = append(offsets, when(selected(p.Partition), fmt.Sprintf("%d:%s", p.Partition, before))...)
 		}
 	}
-	request.Offsets, err = cli.ParseDeleteOffsets(offsets)
+	request.Offsets, err = operations.ParseDeleteOffsets(offsets)
 	if err != nil {
 		return nil, err
 	}

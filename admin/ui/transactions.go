@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func (v *visit) transactions(title string) {
@@ -33,7 +33,7 @@ func transactions(v *visit) error {
 	v.Curl = v.shell.curl("/v1/transactions", "filter", request.Filter, "states", states, "longerThan", request.LongerThan)
 	v.add("").Form = &form{To: "/transactions", Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Search", Kind: "search", Live: true, Value: request.Filter},
-		{Name: "state", Label: "State", Kind: "choice", Value: state, Choices: append([]string{"all"}, cli.TransactionStates...)},
+		{Name: "state", Label: "State", Kind: "choice", Value: state, Choices: append([]string{"all"}, operations.TransactionStates...)},
 		{Name: "longer", Label: "Open for longer than", Value: request.LongerThan, Hint: "e.g. 15m"},
 	}}
 	found, err := invoke[*v1.ListTransactionsResponse](v, v1.TransactionServiceListTransactionsProcedure, request)

@@ -2,7 +2,7 @@ package ui
 
 import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/rpc"
 )
 
@@ -40,7 +40,7 @@ func (v *visit) passwordForm(user string, replace bool) *form {
 		{Name: "user", Label: "User", Value: user, Required: true}, {Name: "password", Label: "Password", Kind: "password", Required: true},
 		{Name: "replace", Label: "Replace an existing password", Kind: "check", Value: "true", Checked: replace},
 	}}
-	if len(cli.UserProblems(user)) > 0 { // the value ties the checkbox to this name
+	if len(operations.UserProblems(user)) > 0 { // the value ties the checkbox to this name
 		f.Fields = append(f.Fields, field{Name: "force", Label: "Force the name " + exactName(user), Kind: "check", Value: user})
 	}
 	return v.withTicket(f, nil)

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newACL(a *app) *cobra.Command {
@@ -26,7 +27,7 @@ kafka-acls.sh, except that the "User:" prefix is optional and that list shows al
 }
 
 // aclFlags adds the flags that select ACLs. They are the same for all three commands.
-func (a *app) aclFlags(c *cobra.Command, s *cli.ACLSelection, toSelect bool) {
+func (a *app) aclFlags(c *cobra.Command, s *operations.ACLSelection, toSelect bool) {
 	f := c.Flags()
 	f.StringArrayVar(&s.Topics, "topic", nil, "topic name, or '*' for the wildcard resource; repeatable, like the other resource flags")
 	f.StringArrayVar(&s.Groups, "group", nil, "group id")
@@ -37,10 +38,10 @@ func (a *app) aclFlags(c *cobra.Command, s *cli.ACLSelection, toSelect bool) {
 	_ = c.RegisterFlagCompletionFunc("topic", a.topicNames(true))
 	_ = c.RegisterFlagCompletionFunc("group", a.groups(true))
 	_ = c.RegisterFlagCompletionFunc("transactional-id", a.transactionalIDs(true))
-	patterns := cli.ACLPatterns[:2]
+	patterns := operations.ACLPatterns[:2]
 	text := "how resource names are matched"
 	if toSelect {
-		patterns = cli.ACLPatterns
+		patterns = operations.ACLPatterns
 		text += " (match selects all ACLs that apply to the named resource)"
 		f.StringArrayVar(&s.Principals, "principal", nil, "select allow and deny ACLs of this principal")
 	}
@@ -49,7 +50,7 @@ func (a *app) aclFlags(c *cobra.Command, s *cli.ACLSelection, toSelect bool) {
 	f.StringArrayVar(&s.DenyPrincipals, "deny-principal", nil, "principal to deny")
 	f.StringArrayVar(&s.AllowHosts, "allow-host", nil, "IP address to allow, or a CIDR range such as 10.0.0.0/8 (Kafka 4.4)")
 	f.StringArrayVar(&s.DenyHosts, "deny-host", nil, "IP address or CIDR range to deny")
-	choices(c, &s.Operations, "operation", "operations", cli.ACLOperations)
+	choices(c, &s.Operations, "operation", "operations", operations.ACLOperations)
 	f.BoolVar(&s.Producer, "producer", false, "the operations a producer needs on --topic and, for transactions, --transactional-id")
 	f.BoolVar(&s.Consumer, "consumer", false, "the operations a consumer needs on --topic and --group")
 	f.BoolVar(&s.Idempotent, "idempotent", false, "with --producer: include idempotent writes (needed only before Kafka 2.8)")
@@ -58,14 +59,14 @@ func (a *app) aclFlags(c *cobra.Command, s *cli.ACLSelection, toSelect bool) {
 }
 
 // patternGiven leaves the pattern open if the user has, so that a selection without a resource is possible.
-func patternGiven(c *cobra.Command, s *cli.ACLSelection) {
+func patternGiven(c *cobra.Command, s *operations.ACLSelection) {
 	if !c.Flags().Changed("resource-pattern-type") {
 		s.Pattern = ""
 	}
 }
 
 func newACLList(a *app) *cobra.Command {
-	var s cli.ACLSelection
+	var s operations.ACLSelection
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List ACLs",
@@ -76,7 +77,7 @@ func newACLList(a *app) *cobra.Command {
 	a.aclFlags(c, &s, true)
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		patternGiven(c, &s)
-		list, err := cli.ListACLs(ctx, a.target(), s)
+		list, err := operations.ListACLs(ctx, a.target(), s)
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +86,7 @@ func newACLList(a *app) *cobra.Command {
 }
 
 func newACLAdd(a *app) *cobra.Command {
-	var s cli.ACLSelection
+	var s operations.ACLSelection
 	c := &cobra.Command{
 		Use:   "add",
 		Short: "Add ACLs",
@@ -99,7 +100,7 @@ hosts. Adding an existing ACL is not an error.`,
 	a.aclFlags(c, &s, false)
 	c.Flags().BoolVar(&s.Force, "force", false, "accept a name that seems to match nothing")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		changes, err := cli.AddACLs(ctx, a.target(), s)
+		changes, err := operations.AddACLs(ctx, a.target(), s)
 		if len(changes) == 0 && err != nil {
 			return nil, err
 		}
@@ -108,7 +109,7 @@ hosts. Adding an existing ACL is not an error.`,
 }
 
 func newACLRemove(a *app) *cobra.Command {
-	var o cli.RemoveACLsOptions
+	var o operations.RemoveACLsOptions
 	var yes bool
 	c := &cobra.Command{
 		Use:   "remove",
@@ -125,7 +126,7 @@ func newACLRemove(a *app) *cobra.Command {
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		patternGiven(c, &o.Selection)
 		if !yes {
-			o.Confirm = func(list cli.ACLList) error {
+			o.Confirm = func(list operations.ACLList) error {
 				if err := cli.WriteACLList(a.err, list); err != nil {
 					return err
 				}
@@ -133,7 +134,7 @@ func newACLRemove(a *app) *cobra.Command {
 			}
 		}
 		o.Exact = true
-		changes, err := cli.RemoveACLs(ctx, a.target(), o)
+		changes, err := operations.RemoveACLs(ctx, a.target(), o)
 		if len(changes) == 0 && err != nil {
 			return nil, err
 		}

@@ -7,10 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // newACLExplain returns the arguments of app.answer.
-func newACLExplain(target func() cli.Target) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {
+func newACLExplain(target func() operations.Target) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {
 	c := &cobra.Command{
 		Use:   "explain",
 		Short: "Show which rule allows or denies an operation",
@@ -23,12 +24,12 @@ It needs DESCRIBE on the cluster. The exit code is 0 for both decisions.`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	var o cli.ExplainACLOptions
+	var o operations.ExplainACLOptions
 	f := c.Flags()
 	f.StringVar(&o.Principal, "principal", "", "User:NAME or NAME (default: you)")
 	f.StringArrayVar(&o.Groups, "member-of", nil, "a group of the user; repeatable")
 	f.StringVar(&o.Host, "host", "", "the client's IP address (default: yours)")
-	choice(c, &o.Operation, "operation", "", "", "operation", cli.ACLOperations)
+	choice(c, &o.Operation, "operation", "", "", "operation", operations.ACLOperations)
 	cluster := f.Bool("cluster", false, "the cluster resource")
 	resources := map[string]*[]string{
 		"TOPIC":            f.StringArray("topic", nil, "topic name"),
@@ -53,7 +54,7 @@ It needs DESCRIBE on the cluster. The exit code is 0 for both decisions.`,
 		if count != 1 || o.Operation == "" {
 			return nil, usage(c, errors.New("specify --operation and exactly one resource, such as --topic NAME or --cluster"))
 		}
-		explanation, err := cli.ExplainACL(ctx, target(), o)
+		explanation, err := operations.ExplainACL(ctx, target(), o)
 		if err != nil {
 			return nil, err
 		}

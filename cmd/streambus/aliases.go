@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // This file lists what users of Kafka's tools, kcat and rpk type. A spelling is accepted only if it means the same here; otherwise
@@ -208,7 +208,7 @@ func positiveCount(value string) error {
 
 // notOffset covers kcat and rpk, whose -o is the offset.
 func notOffset(value string) error {
-	if _, err := cli.ParseStart(value); err == nil || value == "start" || value == "stored" {
+	if _, err := operations.ParseStart(value); err == nil || value == "start" || value == "stored" {
 		return errors.New("is the output format; use --offset (-O) for the start position")
 	}
 	return nil

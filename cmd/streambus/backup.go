@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore"
@@ -154,7 +155,7 @@ func (l *listedBackup) WriteTable(w io.Writer) error {
 func (l *listedBackup) writeSummary(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, excluding tiered objects\n",
 		l.Cluster, l.Timeline, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), describeAge(l.Newest), l.Moments, l.Brokers, l.Topics, l.Partitions,
-		cli.FormatBytes(l.Bytes))
+		operations.FormatBytes(l.Bytes))
 	writeWarnings(w, l.Omissions)
 	return err
 }
@@ -236,7 +237,7 @@ type copiedStore struct {
 
 // WriteTable prints the counts.
 func (c *copiedStore) WriteTable(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d objects (%s) copied from %s to %s, which had %d already\n", c.Objects, cli.FormatBytes(c.Bytes), c.From, c.To, c.Present)
+	_, err := fmt.Fprintf(w, "%d objects (%s) copied from %s to %s, which had %d already\n", c.Objects, operations.FormatBytes(c.Bytes), c.From, c.To, c.Present)
 	if err == nil && c.Newer > 0 {
 		_, err = fmt.Fprintf(w, "%d objects were skipped, because the destination has newer versions\n", c.Newer)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
@@ -84,7 +85,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if r.to != "" {
-		if r.src.At, err = cli.ParseTime(r.to, time.Now()); err != nil {
+		if r.src.At, err = operations.ParseTime(r.to, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -114,7 +115,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	} else {
 		result, err = r.restoreNode(ctx, args[0], catalog, point, cfg, dirs)
 	}
-	if result != nil && errors.Is(err, cli.ErrConfigsNotApplied) {
+	if result != nil && errors.Is(err, operations.ErrConfigsNotApplied) {
 		err = errors.Join(err, cli.Print(r.a.out, f, result))
 	}
 	if err != nil {
@@ -244,6 +245,6 @@ func (r *restoredNode) WriteTable(w io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "node %d of cluster %s is restored as it was at %s: %d partitions, %s, in %s. Restore the other nodes, then start them all\n",
-		r.Node, r.Cluster, r.At.Format(time.RFC3339), r.Partitions, cli.FormatBytes(r.Bytes), r.took.Round(10*time.Millisecond))
+		r.Node, r.Cluster, r.At.Format(time.RFC3339), r.Partitions, operations.FormatBytes(r.Bytes), r.took.Round(10*time.Millisecond))
 	return err
 }

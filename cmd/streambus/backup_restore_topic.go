@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
@@ -61,7 +62,7 @@ func (r *restoring) restoreTopics(ctx context.Context, catalog *backup.Catalog, 
 			continue
 		}
 		err := r.writeTopic(ctx, topic, results[i], bar.Add)
-		if errors.Is(err, cli.ErrConfigsNotApplied) {
+		if errors.Is(err, operations.ErrConfigsNotApplied) {
 			configErrors = errors.Join(configErrors, err)
 			err = nil
 		}
@@ -92,7 +93,7 @@ func (r *restoring) writeTopic(ctx context.Context, topic *backup.Topic, result 
 		fmt.Fprintf(r.a.err, "warning: the iceberg.* configs are not restored; to give %s a table, set its iceberg.mode\n", name)
 	}
 	maps.DeleteFunc(topic.Configs, func(key, _ string) bool { return config.IsIcebergKey(key) })
-	w, err := cli.CreateAndFill(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
+	w, err := operations.CreateAndFill(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
 	switch {
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return fmt.Errorf("%w (the original had %d replicas; see --replication-factor)", err, topic.Replicas)
@@ -114,19 +115,19 @@ func (r *restoring) writeTopic(ctx context.Context, topic *backup.Topic, result 
 	return err
 }
 
-// closeFiller ends a copy whose reading has returned readErr. The error is cli.ErrConfigsNotApplied only if the topic has all records.
-func closeFiller(ctx context.Context, w *cli.Filler, topic string, readErr error) error {
+// closeFiller ends a copy whose reading has returned readErr. The error is operations.ErrConfigsNotApplied only if the topic has all records.
+func closeFiller(ctx context.Context, w *operations.Filler, topic string, readErr error) error {
 	err := w.Close(ctx)
-	if readErr == nil && (err == nil || errors.Is(err, cli.ErrConfigsNotApplied)) {
+	if readErr == nil && (err == nil || errors.Is(err, operations.ErrConfigsNotApplied)) {
 		return err
 	}
 	return fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", topic, cmp.Or(readErr, err))
 }
 
-func copyRecord(partition int32, rec kafkaproto.Record) cli.CopiedRecord {
-	out := cli.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(int64(rec.Timestamp)), Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value)}
+func copyRecord(partition int32, rec kafkaproto.Record) operations.CopiedRecord {
+	out := operations.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(int64(rec.Timestamp)), Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value)}
 	for _, h := range rec.Headers {
-		out.Headers = append(out.Headers, cli.CopiedHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+		out.Headers = append(out.Headers, operations.CopiedHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
 	}
 	return out
 }
@@ -168,6 +169,6 @@ func (r *restoredTopic) WriteTable(w io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "topic %s of cluster %s is restored as it was at %s, as %s: %s (%s) in %s\n",
-		r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As, cli.FormatCount(r.Records, "record"), cli.FormatBytes(r.Bytes), cli.FormatCount(r.Partitions, "partition"))
+		r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As, operations.FormatCount(r.Records, "record"), operations.FormatBytes(r.Bytes), operations.FormatCount(r.Partitions, "partition"))
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/objstore/diskless"
@@ -43,14 +44,14 @@ references. They include records that the topic still has, aborted transactions,
 		defer outages.cancel(nil)
 		store, err := outages.open(ctx, args[0])
 		if err == nil && *since != "" {
-			o.Since, err = cli.ParseTime(*since, time.Now())
+			o.Since, err = operations.ParseTime(*since, time.Now())
 		}
 		if err != nil {
 			return nil, err
 		}
-		topic := cli.TopicDescription{Name: args[1], ID: args[1], ReplicationFactor: -1}
+		topic := operations.TopicDescription{Name: args[1], ID: args[1], ReplicationFactor: -1}
 		if !*byID {
-			topics, err := cli.DescribeTopics(ctx, a.target(), args[1:2])
+			topics, err := operations.DescribeTopics(ctx, a.target(), args[1:2])
 			if err != nil {
 				return nil, err
 			}
@@ -93,9 +94,9 @@ func openSalvage(ctx context.Context, a *app, store *objstore.Store, o remotelog
 	return salvageSource{partitions: max(s.Partitions, o.Partitions), omitted: s.Omitted, unsearched: s.Unsearched, corrupt: &s.Corrupt, read: s.Read}, nil
 }
 
-func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original cli.TopicDescription, name string) (cli.Printable, error) {
+func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original operations.TopicDescription, name string) (cli.Printable, error) {
 	configs := map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
-	w, err := cli.CreateAndFill(ctx, a.target(), name, max(salvage.partitions, 1), int16(original.ReplicationFactor), configs)
+	w, err := operations.CreateAndFill(ctx, a.target(), name, max(salvage.partitions, 1), int16(original.ReplicationFactor), configs)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func writeSalvage(ctx context.Context, a *app, salvage salvageSource, original c
 		return w.Write(ctx, copyRecord(partition, rec))
 	})
 	err = closeFiller(ctx, w, name, err)
-	if err != nil && !errors.Is(err, cli.ErrConfigsNotApplied) {
+	if err != nil && !errors.Is(err, operations.ErrConfigsNotApplied) {
 		return nil, err
 	}
 	result.Records, result.Bytes = w.Written()
@@ -133,6 +134,6 @@ type salvagedTopic struct {
 // WriteTable prints one line.
 func (s *salvagedTopic) WriteTable(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d records (%s) of topic %s are copied to %s; %d objects were already deleted, and %d omitted by --since\n",
-		s.Records, cli.FormatBytes(s.Bytes), s.Topic, s.As, s.DeletedObjects, s.OmittedObjects)
+		s.Records, operations.FormatBytes(s.Bytes), s.Topic, s.As, s.DeletedObjects, s.OmittedObjects)
 	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newBench(a *app) *cobra.Command {
@@ -50,7 +51,7 @@ func (t *benchTarget) add(a *app, c *cobra.Command) {
 // addCluster has the flags of add that are not about a topic.
 func (t *benchTarget) addCluster(a *app, c *cobra.Command) {
 	f := c.Flags()
-	f.StringSliceVarP(&t.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
+	f.StringSliceVarP(&t.Bootstrap, "bootstrap", "b", []string{operations.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	f.IntSliceVar(&t.PIDs, "pid", nil, "broker process ids, to measure their total CPU time and memory")
 	f.BoolVarP(&t.quiet, "quiet", "q", false, "do not print progress on standard error")
 	a.credentials(c)
@@ -59,7 +60,7 @@ func (t *benchTarget) addCluster(a *app, c *cobra.Command) {
 // benchSecurity reads the flags that say how the connections of a load are encrypted and who logs in. It checks each list of
 // bootstrap addresses against them, and converts it to host:port.
 func (a *app) benchSecurity(c *cobra.Command, bootstrap ...*[]string) (s bench.Security, err error) {
-	t := cli.Target{TLS: a.connection.tls, SASL: a.connection.sasl}
+	t := operations.Target{TLS: a.connection.tls, SASL: a.connection.sasl}
 	a.connection.password(c, &t)
 	for _, list := range bootstrap {
 		if len(*list) == 0 {
@@ -104,7 +105,7 @@ func (t *benchTarget) progress(w io.Writer) func(bench.Progress) {
 		if p.WarmUp {
 			note = "  (warm-up)"
 		}
-		line := fmt.Sprintf("%4.0fs  %12.0f records/s  %10s/s%s", p.Elapsed.Seconds(), p.PerSec, cli.FormatBytes(int64(p.BytesSec)), note)
+		line := fmt.Sprintf("%4.0fs  %12.0f records/s  %10s/s%s", p.Elapsed.Seconds(), p.PerSec, operations.FormatBytes(int64(p.BytesSec)), note)
 		if !terminal {
 			fmt.Fprintln(w, line)
 			return
@@ -154,7 +155,7 @@ func newBenchProduce(a *app) *cobra.Command {
 	f.IntVar(&o.BatchRecords, "batch", 1000, "records per batch; each request carries one batch")
 	f.IntVar(&o.Connections, "connections", 1, "connections to each broker")
 	f.IntVar(&o.InFlight, "in-flight", 5, "maximum in-flight requests per connection")
-	choice(c, &acks, "acks", "", "all", "required acknowledgements", cli.AcksValues)
+	choice(c, &acks, "acks", "", "all", "required acknowledgements", operations.AcksValues)
 	choice(c, &o.Compression, "compression", "z", "none", "compression codec", bench.Compressions)
 	f.DurationVar(&o.Duration, "duration", 0, "run time; 10s if neither --records nor --bytes is given")
 	f.Int64Var(&o.Records, "records", 0, "number of records; rounded up to whole batches")
@@ -219,7 +220,7 @@ measured from the scheduled send time, so a stall counts against every record it
 	f := c.Flags()
 	f.Float64Var(&o.Rate, "rate", 1000, "records per second")
 	f.IntVar(&o.RecordSize, "record-size", 100, "record value size in bytes")
-	choice(c, &acks, "acks", "", "all", "required acknowledgements", cli.AcksValues)
+	choice(c, &acks, "acks", "", "all", "required acknowledgements", operations.AcksValues)
 	f.DurationVar(&o.Linger, "linger", 0, "how long to wait for a batch to fill (linger.ms)")
 	f.BoolVar(&o.Plain, "plain", false, "use raw connections, to exclude the latency of the franz-go client")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "run time")
@@ -265,5 +266,5 @@ func acksNumber(c *cobra.Command, s string) (int16, error) {
 	case "0":
 		return 0, nil
 	}
-	return 0, usage(c, fmt.Errorf("--acks %q must be one of %s", s, strings.Join(cli.AcksValues, ", ")))
+	return 0, usage(c, fmt.Errorf("--acks %q must be one of %s", s, strings.Join(operations.AcksValues, ", ")))
 }

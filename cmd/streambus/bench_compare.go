@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // benchCompare has the flags of bench compare. Most of them belong to the workloads.
@@ -87,7 +88,7 @@ func (o *benchCompare) flags(c *cobra.Command) {
 	f.IntVar(&p.BatchRecords, "batch", 1000, "produce: records per batch; each request carries one batch")
 	f.IntVar(&o.connections, "connections", 2, "produce, consume: connections to each broker")
 	f.IntVar(&p.InFlight, "in-flight", 5, "produce: maximum in-flight requests per connection")
-	choice(c, &o.acks, "acks", "", "all", "required acknowledgements", cli.AcksValues)
+	choice(c, &o.acks, "acks", "", "all", "required acknowledgements", operations.AcksValues)
 	choice(c, &p.Compression, "compression", "z", "none", "produce: compression codec", bench.Compressions)
 	f.Int64Var(&p.Records, "records", 0, "produce: records per round, instead of --duration; consume: records in the topic")
 	f.DurationVar(&p.Duration, "fill-duration", 5*time.Second, "consume: how long to fill the topic if --records is not given")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // benchGroups has the flags of bench groups, which has three kinds of load.
@@ -137,7 +138,7 @@ func latencyRow(t *cli.TableWriter, name string, rate float64, l *bench.Latency)
 func processRows(t *cli.TableWriter, broker, driver *bench.Process) {
 	if p := broker; p != nil {
 		t.Row("broker", fmt.Sprintf("%.1f%% of a core, %.1f us CPU per request, %s resident (%s anonymous, peak %s)", p.CPUPercent,
-			p.MicrosPerRecord, cli.FormatBytes(p.RSS), cli.FormatBytes(p.Anonymous), cli.FormatBytes(p.Peak)))
+			p.MicrosPerRecord, operations.FormatBytes(p.RSS), operations.FormatBytes(p.Anonymous), operations.FormatBytes(p.Peak)))
 	}
 	if p := driver; p != nil {
 		t.Row("driver", fmt.Sprintf("%.1f%% of a core", p.CPUPercent))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newBenchReady(a *app) *cobra.Command {
@@ -28,7 +29,7 @@ the broker together.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f := c.Flags()
-	f.StringSliceVarP(&o.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
+	f.StringSliceVarP(&o.Bootstrap, "bootstrap", "b", []string{operations.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	f.StringVar(&o.Topic, "topic", "bench", "the topic, which must exist")
 	f.IntVar(&o.Connections, "connections", 4, "connections per broker, each with one request in flight")
 	f.IntVar(&o.Batch, "batch", 250, "partitions per request")
@@ -74,7 +75,7 @@ func (r *readyResult) WriteTable(w io.Writer) error {
 	after("all end offsets listed", r.Listed)
 	after("all last batches read", r.Fetched)
 	after("all acknowledged", r.Produced)
-	t.Row("last batches", cli.FormatBytes(r.FetchBytes))
+	t.Row("last batches", operations.FormatBytes(r.FetchBytes))
 	t.Row("requests", fmt.Sprintf("%d, %d retries", r.Requests, r.Retries))
 	processRows(t, r.Broker, r.Driver)
 	return t.Flush()

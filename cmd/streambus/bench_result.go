@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/admin/bench"
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // benchResult prints a result of package bench as a table. JSON and YAML have its fields.
@@ -18,7 +19,7 @@ func (r *benchResult) WriteTable(w io.Writer) error {
 	t.Row(r.unit()+"s", fmt.Sprintf("%d in %.2f s", r.Records, r.Seconds))
 	throughput := fmt.Sprintf("%.0f %ss/s", r.RecordsSec, r.unit())
 	if r.Bytes > 0 {
-		throughput += fmt.Sprintf(", %s/s", cli.FormatBytes(int64(r.BytesSec)))
+		throughput += fmt.Sprintf(", %s/s", operations.FormatBytes(int64(r.BytesSec)))
 	}
 	t.Row("throughput", throughput)
 	if r.Requests > 0 {
@@ -30,7 +31,7 @@ func (r *benchResult) WriteTable(w io.Writer) error {
 	}
 	if p := r.Broker; p != nil {
 		t.Row("broker", r.process(p)+fmt.Sprintf(", %s resident (%s anonymous, peak %s)",
-			cli.FormatBytes(p.RSS), cli.FormatBytes(p.Anonymous), cli.FormatBytes(p.Peak)))
+			operations.FormatBytes(p.RSS), operations.FormatBytes(p.Anonymous), operations.FormatBytes(p.Peak)))
 	}
 	if p := r.Driver; p != nil {
 		t.Row("driver", r.process(p))

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 )
 
@@ -23,7 +24,7 @@ func newClient(a *app) *cobra.Command {
 }
 
 func newClientList(a *app) *cobra.Command {
-	var o cli.ListClientsOptions
+	var o operations.ListClientsOptions
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List clients with their topics, rates and errors",
@@ -47,7 +48,7 @@ The exit code is 1 if the list is incomplete, for example because a broker is do
 	c.Flags().BoolVar(&o.ByPrincipal, "by-principal", false, "add up the clients of each principal")
 	c.Flags().IntVar(&o.Limit, "limit", 0, "show only the first clients; 0: all")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		result, err := cli.ListClients(ctx, a.target(), o)
+		result, err := operations.ListClients(ctx, a.target(), o)
 		if result == nil {
 			return nil, err
 		}
@@ -56,7 +57,7 @@ The exit code is 1 if the list is incomplete, for example because a broker is do
 }
 
 func newClientDescribe(a *app) *cobra.Command {
-	var o cli.ListClientsOptions
+	var o operations.ListClientsOptions
 	c := &cobra.Command{
 		Use:   "describe CLIENT-ID",
 		Short: "Show a client's topics, acks, codecs, batch sizes and errors",
@@ -67,7 +68,7 @@ func newClientDescribe(a *app) *cobra.Command {
 	}
 	clientFilters(a, c, &o)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		result, err := cli.DescribeClients(ctx, a.target(), args[0], o)
+		result, err := operations.DescribeClients(ctx, a.target(), args[0], o)
 		if result == nil {
 			return nil, err
 		}
@@ -75,7 +76,7 @@ func newClientDescribe(a *app) *cobra.Command {
 	})
 }
 
-func clientFilters(a *app, c *cobra.Command, o *cli.ListClientsOptions) {
+func clientFilters(a *app, c *cobra.Command, o *operations.ListClientsOptions) {
 	f := c.Flags()
 	f.StringVar(&o.Topic, "topic", "", "only clients that use this topic, with their byte rates on it")
 	f.StringVar(&o.Host, "host", "", "only clients at this IP address")

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newCluster(a *app) *cobra.Command {
@@ -26,7 +27,7 @@ func newCluster(a *app) *cobra.Command {
 }
 
 func newClusterDescribe(a *app) *cobra.Command {
-	var o cli.DescribeClusterOptions
+	var o operations.DescribeClusterOptions
 	c := &cobra.Command{
 		Use:   "describe",
 		Short: "Show nodes, the metadata quorum and partition health",
@@ -50,7 +51,7 @@ If a request fails, the partial result is printed and the exit code is 1.`,
 	}
 	c.Flags().BoolVar(&o.Partitions, "partitions", false, "also list unhealthy partitions")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		described, err := cli.DescribeCluster(ctx, a.target(), o)
+		described, err := operations.DescribeCluster(ctx, a.target(), o)
 		if described == nil {
 			return nil, err
 		}

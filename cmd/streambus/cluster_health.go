@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health"
 )
 
@@ -39,7 +40,7 @@ Groups with a warning are listed, but count only with --groups.`,
 	c.Flags().BoolVarP(&p.watch, "watch", "w", false, "keep checking, and print a report whenever the findings change")
 	c.Flags().BoolVar(&p.untilPassed, "exit-when-healthy", false, "like --watch, but exit once the cluster is healthy")
 	return p.command(a, c, func(ctx context.Context, _ []string) (verdict, error) {
-		report, err := cli.CheckHealth(ctx, a.target(), o)
+		report, err := operations.CheckHealth(ctx, a.target(), o)
 		if err != nil {
 			return verdict{}, err
 		}
@@ -68,7 +69,7 @@ In a rolling restart, run it with --wait before and after restarting each node.`
 		if err != nil {
 			return verdict{}, usage(c, fmt.Errorf("invalid node id %q", args[0]))
 		}
-		result, err := cli.CheckRestart(ctx, a.target(), int32(node), ignore)
+		result, err := operations.CheckRestart(ctx, a.target(), int32(node), ignore)
 		if err != nil {
 			return verdict{}, err
 		}
@@ -171,7 +172,7 @@ func (p *poll) run(ctx context.Context, a *app, format cli.Format, check func() 
 
 // permanent reports whether an error would recur however long the command waits.
 func permanent(err error) bool {
-	_, invalid := errors.AsType[*cli.UsageError](err)
-	code, _ := cli.BrokerError(err)
+	_, invalid := errors.AsType[*operations.UsageError](err)
+	code, _ := operations.BrokerError(err)
 	return invalid || code != nil && !code.Retriable && code != kerr.BrokerNotAvailable
 }

@@ -6,9 +6,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
-func newClusterRefreshKeys(target func() cli.Target) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {
+func newClusterRefreshKeys(target func() operations.Target) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {
 	c := &cobra.Command{
 		Use:   "refresh-keys",
 		Short: "Fetch the signing keys of token issuers on all nodes",
@@ -22,7 +23,7 @@ It needs ALTER on the cluster. The exit code is 1 unless every node has fetched 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	return c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		result, err := cli.RefreshKeys(ctx, target())
+		result, err := operations.RefreshKeys(ctx, target())
 		if result == nil {
 			return nil, err
 		}

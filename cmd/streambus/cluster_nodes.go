@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newClusterAddVoter(a *app) *cobra.Command {
@@ -18,7 +19,7 @@ voters: an even number adds no fault tolerance.
 The request fails with REQUEST_TIMED_OUT if another voter change is in progress or the node's metadata lags too far
 behind.`,
 		Example: `  streambus cluster add-voter 4`,
-	}, cli.AddVoter)
+	}, operations.AddVoter)
 }
 
 func newClusterRemoveVoter(a *app) *cobra.Command {
@@ -30,7 +31,7 @@ then no longer counts toward the majority.
 
 The request is rejected unless a majority of the remaining voters is reachable.`,
 		Example: `  streambus cluster remove-voter 2`,
-	}, cli.RemoveVoter)
+	}, operations.RemoveVoter)
 }
 
 func newClusterRemove(a *app) *cobra.Command {
@@ -40,11 +41,11 @@ func newClusterRemove(a *app) *cobra.Command {
 		Long: `Removes a node from the metadata quorum and unregisters it. The node must be stopped and have no replicas. If it is
 restarted, it rejoins the cluster.`,
 		Example: `  streambus cluster remove 4`,
-	}, cli.RemoveNode)
+	}, operations.RemoveNode)
 }
 
 // changeNode completes a command that changes one node.
-func (a *app) changeNode(c *cobra.Command, change func(context.Context, cli.Target, int32) (*cli.NodeChange, error)) *cobra.Command {
+func (a *app) changeNode(c *cobra.Command, change func(context.Context, operations.Target, int32) (*operations.NodeChange, error)) *cobra.Command {
 	c.Args, c.ValidArgsFunction = takes(1, 1), cobra.NoFileCompletions
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		node, err := nodeID(args[0])

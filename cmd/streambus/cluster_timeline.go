@@ -6,9 +6,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
-func newClusterTimeline(streams stdio, target func() cli.Target,
+func newClusterTimeline(streams stdio, target func() operations.Target,
 	answer func(*cobra.Command, func(context.Context, []string) (cli.Printable, error)) *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "timeline",
@@ -44,7 +45,7 @@ timeline with all its tiered records, including those whose deletion the other c
 					return nil, err
 				}
 			}
-			forked, err := cli.ForkTimeline(ctx, target(), cli.ForkTimelineOptions{TakeOver: sub == takeOver})
+			forked, err := operations.ForkTimeline(ctx, target(), operations.ForkTimelineOptions{TakeOver: sub == takeOver})
 			if err != nil {
 				return nil, err
 			}

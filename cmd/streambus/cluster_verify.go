@@ -6,11 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // newClusterVerify returns the command, and the function that produces its output.
-func newClusterVerify(target func() cli.Target, topics completion) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {
-	var o cli.VerifyReplicasOptions
+func newClusterVerify(target func() operations.Target, topics completion) (*cobra.Command, func(context.Context, []string) (cli.Printable, error)) {
+	var o operations.VerifyReplicasOptions
 	c := &cobra.Command{
 		Use:   "verify [TOPIC]",
 		Short: "Check that replicas hold the same records, and repair them",
@@ -33,7 +34,7 @@ The exit code is 1 if replicas differ, or if a replica or topic could not be che
 		if len(args) > 0 {
 			o.Topic = args[0]
 		}
-		report, err := cli.VerifyReplicas(ctx, target(), o)
+		report, err := operations.VerifyReplicas(ctx, target(), o)
 		if report == nil {
 			return nil, err
 		}

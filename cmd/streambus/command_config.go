@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/cli/kafkatools"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // clientPropertyFlags lists the properties of --command-config that set a flag, unless the command line sets it. They are applied in
@@ -43,7 +43,7 @@ func (a *app) resolveCommandConfig(c *cobra.Command, profile string) error {
 	}
 	t, others, err := kafkatools.ReadClientConfig(a.connection.properties, os.Getenv, a.err)
 	if err != nil {
-		return &cli.UsageError{Err: fmt.Errorf("--command-config: %w", err)}
+		return &operations.UsageError{Err: fmt.Errorf("--command-config: %w", err)}
 	}
 	if !c.Flags().Changed("bootstrap") && len(t.Bootstrap) == 0 && profile != "" {
 		return usage(c, fmt.Errorf("--command-config replaces profile %s, but has no bootstrap.servers: add -b", profile))

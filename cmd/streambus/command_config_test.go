@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/migration/link/wire"
 )
 
@@ -137,7 +137,7 @@ func TestAddressPrefixMustMatchTheProtocol(t *testing.T) {
 func TestDefaultRegistryFollowsTheClustersProtocol(t *testing.T) {
 	t.Setenv("STREAMBUS_REGISTRY", "")
 	trust := func(string) *tls.Config { return &tls.Config{} }
-	for want, cluster := range map[string]cli.Target{
+	for want, cluster := range map[string]operations.Target{
 		"http://broker:8081":  {Bootstrap: []string{"PLAINTEXT://broker:9092"}},
 		"https://broker:8081": {Bootstrap: []string{"SSL://broker:9092"}, TLSForHost: trust},
 		"":                    {Bootstrap: []string{"SSL://broker:9092"}},

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // completionTimeout is how long a completion waits for names from the cluster.
@@ -17,7 +18,7 @@ type completion = func(*cobra.Command, []string, string) ([]string, cobra.ShellC
 
 // ask completes names that it reads from the cluster. It never takes longer than completionTimeout, and completes nothing if it
 // fails.
-func (a *app) ask(c *cobra.Command, prefix string, names func(context.Context, cli.Target) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+func (a *app) ask(c *cobra.Command, prefix string, names func(context.Context, operations.Target) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	if a.resolve(c) != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
@@ -45,7 +46,7 @@ func (a *app) ask(c *cobra.Command, prefix string, names func(context.Context, c
 }
 
 // complete makes a completion of names that are read from the cluster. If many is false, only the first argument is completed.
-func (a *app) complete(many bool, names func(context.Context, cli.Target) ([]string, error)) completion {
+func (a *app) complete(many bool, names func(context.Context, operations.Target) ([]string, error)) completion {
 	return func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 && !many {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -56,8 +57,8 @@ func (a *app) complete(many bool, names func(context.Context, cli.Target) ([]str
 
 // topicNames completes names of topics.
 func (a *app) topicNames(many bool) completion {
-	return a.complete(many, func(ctx context.Context, t cli.Target) ([]string, error) {
-		list, err := cli.ListTopics(ctx, t, cli.ListTopicsOptions{})
+	return a.complete(many, func(ctx context.Context, t operations.Target) ([]string, error) {
+		list, err := operations.ListTopics(ctx, t, operations.ListTopicsOptions{})
 		names := make([]string, len(list))
 		for i, s := range list {
 			names[i] = s.Name
@@ -68,8 +69,8 @@ func (a *app) topicNames(many bool) completion {
 
 // topicConfigs completes "key=" of a topic's properties.
 func (a *app) topicConfigs(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	return a.ask(c, prefix, func(ctx context.Context, t cli.Target) ([]string, error) {
-		keys, err := cli.TopicConfigKeys(ctx, t, "")
+	return a.ask(c, prefix, func(ctx context.Context, t operations.Target) ([]string, error) {
+		keys, err := operations.TopicConfigKeys(ctx, t, "")
 		for i := range keys {
 			keys[i] += "="
 		}

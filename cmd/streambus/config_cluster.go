@@ -7,10 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newConfigDescribe(a *app) *cobra.Command {
-	var o cli.DescribeConfigsOptions
+	var o operations.DescribeConfigsOptions
 	c := &cobra.Command{
 		Use:   "describe KIND [NAME]...",
 		Short: "Show the configuration of topics, brokers, groups and client metrics",
@@ -32,7 +33,7 @@ group. Without a NAME, all resources of that kind are shown. --default selects t
 		if len(o.Names) == 1 && o.Names[0] == "" {
 			o.Names, o.Default = nil, true
 		}
-		list, err := cli.DescribeConfigs(ctx, a.target(), o)
+		list, err := operations.DescribeConfigs(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -48,20 +49,20 @@ func (f *resourceFlag) add(c *cobra.Command) {
 }
 
 // split takes KIND and NAME off the arguments.
-func (f *resourceFlag) split(c *cobra.Command, args []string) (cli.ConfigResource, []string, error) {
+func (f *resourceFlag) split(c *cobra.Command, args []string) (operations.ConfigResource, []string, error) {
 	name, rest := "", args[1:]
 	if !f.all {
 		if len(rest) == 0 {
-			return cli.ConfigResource{}, nil, usage(c, errors.New("missing argument: "+c.UseLine()))
+			return operations.ConfigResource{}, nil, usage(c, errors.New("missing argument: "+c.UseLine()))
 		}
 		name, rest = rest[0], rest[1:]
 	}
-	r, err := cli.ParseConfigResource(args[0], name)
+	r, err := operations.ParseConfigResource(args[0], name)
 	return r, rest, err
 }
 
 // configChange makes one of the commands that change properties.
-func configChange(a *app, c *cobra.Command, op cli.ConfigOp) *cobra.Command {
+func configChange(a *app, c *cobra.Command, op operations.ConfigOp) *cobra.Command {
 	var f resourceFlag
 	var dryRun bool
 	f.add(c)
@@ -76,11 +77,11 @@ func configChange(a *app, c *cobra.Command, op cli.ConfigOp) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		changes, err := cli.ParseConfigChanges(op, rest)
+		changes, err := operations.ParseConfigChanges(op, rest)
 		if err != nil {
 			return nil, err
 		}
-		altered, err := cli.AlterConfigs(ctx, a.target(), cli.AlterConfigsOptions{Resource: r, Changes: changes, DryRun: dryRun})
+		altered, err := operations.AlterConfigs(ctx, a.target(), operations.AlterConfigsOptions{Resource: r, Changes: changes, DryRun: dryRun})
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +100,7 @@ func newConfigSet(a *app) *cobra.Command {
   streambus config set broker --default log.retention.ms=3600000 --dry-run
   streambus config set group billing consumer.session.timeout.ms=60000
   streambus config set client-metrics java interval.ms=5000 metrics=org.apache.kafka.producer.`,
-	}, cli.ConfigSet)
+	}, operations.ConfigSet)
 }
 
 func newConfigUnset(a *app) *cobra.Command {
@@ -108,7 +109,7 @@ func newConfigUnset(a *app) *cobra.Command {
 		Short: "Reset properties to their defaults",
 		Example: `  streambus config unset topic orders retention.ms
   streambus config unset broker --default log.retention.ms`,
-	}, cli.ConfigUnset)
+	}, operations.ConfigUnset)
 }
 
 func newConfigAppend(a *app) *cobra.Command {
@@ -116,7 +117,7 @@ func newConfigAppend(a *app) *cobra.Command {
 		Use:     "append KIND NAME KEY=VALUE...",
 		Short:   "Add values to list properties",
 		Example: "  streambus config append topic orders cleanup.policy=compact",
-	}, cli.ConfigAppend)
+	}, operations.ConfigAppend)
 }
 
 func newConfigSubtract(a *app) *cobra.Command {
@@ -124,7 +125,7 @@ func newConfigSubtract(a *app) *cobra.Command {
 		Use:     "subtract KIND NAME KEY=VALUE...",
 		Short:   "Remove values from list properties",
 		Example: "  streambus config subtract topic orders cleanup.policy=delete",
-	}, cli.ConfigSubtract)
+	}, operations.ConfigSubtract)
 }
 
 func newConfigDiff(a *app) *cobra.Command {
@@ -144,16 +145,16 @@ func newConfigDiff(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		var other cli.ConfigResource
+		var other operations.ConfigResource
 		if len(rest) > 0 {
-			if other, err = cli.ParseConfigResource(args[0], rest[0]); err != nil {
+			if other, err = operations.ParseConfigResource(args[0], rest[0]); err != nil {
 				return nil, err
 			}
 		}
 		if len(rest) > 1 {
 			return nil, usage(c, errors.New("only two resources can be compared"))
 		}
-		diff, err := cli.DiffConfigs(ctx, a.target(), r, other)
+		diff, err := operations.DiffConfigs(ctx, a.target(), r, other)
 		if err != nil {
 			return nil, err
 		}
@@ -166,12 +167,12 @@ func (a *app) configResources(many bool) completion {
 	return func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		switch {
 		case len(args) == 0:
-			return cli.Complete(cli.ConfigKinds, prefix), cobra.ShellCompDirectiveNoFileComp
+			return cli.Complete(operations.ConfigKinds, prefix), cobra.ShellCompDirectiveNoFileComp
 		case len(args) > 1 && !many:
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return a.ask(c, prefix, func(ctx context.Context, t cli.Target) ([]string, error) {
-			return cli.ConfigNames(ctx, t, args[0])
+		return a.ask(c, prefix, func(ctx context.Context, t operations.Target) ([]string, error) {
+			return operations.ConfigNames(ctx, t, args[0])
 		})
 	}
 }

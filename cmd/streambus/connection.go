@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/security/nodes"
 )
 
@@ -18,10 +19,10 @@ type connection struct {
 	file, profile string
 	properties    string // the file of --command-config
 	clientID      string
-	tls           cli.TLS
-	sasl          cli.SASL
-	cluster       cli.Target // result of flags, environment and profile
-	usedProfile   string     // the name of that profile, if any
+	tls           operations.TLS
+	sasl          operations.SASL
+	cluster       operations.Target // result of flags, environment and profile
+	usedProfile   string            // the name of that profile, if any
 }
 
 // cluster adds the flags for the addresses and credentials of a cluster.
@@ -33,7 +34,7 @@ func (a *app) cluster(c *cobra.Command) {
 
 // brokers adds -b, without completion, and the flags of profiles.
 func (a *app) brokers(c *cobra.Command) {
-	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
+	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{operations.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	_ = c.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 	a.profiles(c)
 	c.Flags().StringVar(&a.connection.profile, "profile", "", "connection profile to use (STREAMBUS_PROFILE)")
@@ -66,7 +67,7 @@ func (a *app) credentials(c *cobra.Command) {
 	f.StringVar(&n.tls.Key, "tls-key", "", "PEM file with the client's private key")
 	f.StringVar(&n.tls.ServerName, "tls-server-name", "", "host name to verify in the broker's certificate; the broker's host if empty")
 	f.BoolVar(&n.tls.Insecure, "tls-insecure", false, "don't verify the broker's certificate")
-	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "SASL mechanism", append(slices.Clip(cli.Mechanisms), nodes.MechanismName))
+	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "SASL mechanism", append(slices.Clip(operations.Mechanisms), nodes.MechanismName))
 	f.StringVar(&n.sasl.User, "sasl-user", "", "SASL user name")
 	f.BoolVar(&n.sasl.Token, "sasl-token", false, "authenticate with a delegation token: the user is its id, the password its HMAC")
 	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password or OAUTHBEARER token, or - for standard input (or set STREAMBUS_SASL_PASSWORD)")
@@ -78,7 +79,7 @@ func (a *app) credentials(c *cobra.Command) {
 }
 
 // target returns the cluster that the command works on. It is valid after resolve.
-func (a *app) target() cli.Target {
+func (a *app) target() operations.Target {
 	t := a.connection.cluster
 	t.Timeout = a.timeout
 	return a.diagnosis.Watch(t)
@@ -131,7 +132,7 @@ func (a *app) resolve(c *cobra.Command) error {
 }
 
 // override replaces values of the profile by those of flags and the environment.
-func (n *connection) override(c *cobra.Command, t *cli.Target) {
+func (n *connection) override(c *cobra.Command, t *operations.Target) {
 	for _, f := range []struct {
 		flag     string
 		to, from *string
@@ -157,7 +158,7 @@ func (n *connection) override(c *cobra.Command, t *cli.Target) {
 	if c.Flags().Changed("tls") {
 		t.TLS.Enabled = n.tls.Enabled
 		if !n.tls.Enabled {
-			t.TLS = cli.TLS{}
+			t.TLS = operations.TLS{}
 		}
 	}
 	if c.Flags().Changed("tls-insecure") {
@@ -171,7 +172,7 @@ func (n *connection) override(c *cobra.Command, t *cli.Target) {
 
 // password takes the password from the file that a flag names, else from the environment, else from the profile. The environment's is
 // ignored if nobody logs in.
-func (n *connection) password(c *cobra.Command, t *cli.Target) {
+func (n *connection) password(c *cobra.Command, t *operations.Target) {
 	if c.Flags().Changed("sasl-password-file") {
 		t.SASL.Password = n.sasl.Password // empty unless it came from standard input
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // consumeFlags has the flags whose text must be parsed.
@@ -112,7 +113,7 @@ func newConsume(a *app) *cobra.Command {
 		if err := search.apply(ctx, c, a, &o); err != nil {
 			return err
 		}
-		o.Skipped = func(skip error) { a.say("warning: " + cli.Explain(skip)) }
+		o.Skipped = func(skip error) { a.say("warning: " + operations.Explain(skip)) }
 		if flags.member.Group != "" {
 			consume := cli.ConsumeGroup
 			if flags.share {
@@ -139,7 +140,7 @@ func (flags *consumeFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVarP(&flags.member.Group, "group", "g", "", "read as a member of this consumer group")
 	f.StringVar(&flags.member.InstanceID, "instance-id", "", "static member id (group.instance.id)")
-	choice(c, &flags.member.Assignor, "assignor", "", cli.Assignors[0], "partition assignment strategy", cli.Assignors)
+	choice(c, &flags.member.Assignor, "assignor", "", operations.Assignors[0], "partition assignment strategy", operations.Assignors)
 	f.BoolVar(&flags.member.NoCommit, "no-commit", false, "do not commit offsets")
 	f.BoolVar(&flags.share, "share", false, "join --group as a share group")
 }
@@ -169,17 +170,17 @@ func (flags *consumeFlags) checkGroup(c *cobra.Command, topics []string) error {
 }
 
 func (flags *consumeFlags) read(c *cobra.Command, o *cli.ConsumeOptions) (err error) {
-	if o.Partitions, err = cli.ParsePartitions(flags.partitions); err != nil {
+	if o.Partitions, err = operations.ParsePartitions(flags.partitions); err != nil {
 		return err
 	}
-	if o.Start, err = cli.ParseStart(flags.offset); err != nil {
+	if o.Start, err = operations.ParseStart(flags.offset); err != nil {
 		return err
 	}
 	if flags.since != "" {
 		if c.Flags().Changed("offset") {
 			return usage(c, errors.New("--offset and --timestamp are mutually exclusive"))
 		}
-		if o.Start, err = cli.StartAtTime(flags.since, time.Now()); err != nil {
+		if o.Start, err = operations.StartAtTime(flags.since, time.Now()); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/recordfilter"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
@@ -55,12 +56,12 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 	if times != nil {
 		o.Filter = inRange
 	}
-	o.Ranges, err = cli.ParseRanges(offsets)
+	o.Ranges, err = operations.ParseRanges(offsets)
 	if err != nil {
 		return err
 	}
 	if c.Flags().Changed("until") {
-		if o.End, err = cli.ParseEnd(s.until, time.Now()); err != nil {
+		if o.End, err = operations.ParseEnd(s.until, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -76,7 +77,7 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 	warn := func() {
 		if warning := filter.Warning(); warning != warned {
 			warned = warning
-			fmt.Fprintln(a.err, "warning: --filter:", cli.EscapeControl(warning))
+			fmt.Fprintln(a.err, "warning: --filter:", operations.EscapeControl(warning))
 		}
 	}
 	warn()
@@ -101,7 +102,7 @@ func (s *recordSearch) apply(ctx context.Context, c *cobra.Command, a *app, o *c
 		if err != nil {
 			if s.undecoded++; s.undecoded == 1 {
 				s.firstErr = fmt.Errorf("partition %d, offset %d: %w", r.Partition, r.Offset, err)
-				fmt.Fprintln(a.err, "warning: --filter cannot decode", cli.EscapeControl(s.firstErr.Error()))
+				fmt.Fprintln(a.err, "warning: --filter cannot decode", operations.EscapeControl(s.firstErr.Error()))
 			}
 		}
 		return matched

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/cli/debug"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newDebug(a *app) *cobra.Command {
@@ -123,10 +124,10 @@ func (a *app) debug(ctx context.Context, c *cobra.Command, o debugRequest, args 
 // body returns the argument itself, the content of @FILE, or, for -, standard input.
 func (a *app) body(arg string) ([]byte, error) {
 	if arg == "-" {
-		return cli.ReadText(a.in)
+		return operations.ReadText(a.in)
 	}
 	if name, ok := strings.CutPrefix(arg, "@"); ok {
-		return cli.ReadTextFile(name)
+		return operations.ReadTextFile(name)
 	}
 	return []byte(arg), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/streambus/streambus/admin/bundle"
 	"github.com/streambus/streambus/admin/cli/debug"
 )
 
@@ -35,7 +36,7 @@ Remote callers must always authenticate.`,
 		if !strings.Contains(o.URL, "://") {
 			return usage(c, fmt.Errorf("--admin %q must begin with http:// or https://", o.URL))
 		}
-		name := debug.BundleName(time.Now())
+		name := bundle.Name(time.Now())
 		if len(args) > 0 {
 			name = args[0]
 		}

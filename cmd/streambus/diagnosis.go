@@ -5,13 +5,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // requirements lists what the everyday commands need of a cluster, for the advice in their errors.
 var requirements = map[string]struct {
 	permissions string
-	brokers     bool // see cli.Diagnosis.NeedsBrokers
+	brokers     bool // see operations.Diagnosis.NeedsBrokers
 }{
 	"produce":              {"WRITE on the topic, and CREATE if it does not exist", true},
 	"consume":              {"READ on the topic, and with --group also on the group", true},
@@ -35,9 +35,9 @@ var requirements = map[string]struct {
 }
 
 // newDiagnosis must be called after resolve.
-func (a *app) newDiagnosis(c *cobra.Command, args []string) *cli.Diagnosis {
+func (a *app) newDiagnosis(c *cobra.Command, args []string) *operations.Diagnosis {
 	needs := requirements[commandName(c)]
-	return &cli.Diagnosis{
+	return &operations.Diagnosis{
 		Profile: a.connection.usedProfile, Properties: a.connection.properties != "",
 		Permissions: needs.permissions, NeedsBrokers: needs.brokers, Topics: possibleTopics(c, args),
 		Warn: func(text string) { a.say("warning: " + text) },

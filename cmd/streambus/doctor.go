@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
-	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/admin/operations"
+	"github.com/streambus/streambus/admin/operations/doctor"
 	"github.com/streambus/streambus/internal/health/production"
 )
 
@@ -61,7 +62,7 @@ DESCRIBE_CONFIGS on the cluster. The exit code is 1 if a check fails or cannot r
 				if c.Flags().Changed("timeout") {
 					t.Timeout = *timeout
 				}
-				report, ready, err := cli.CheckProduction(ctx, t, ignore)
+				report, ready, err := operations.CheckProduction(ctx, t, ignore)
 				return cli.WithTable(report, cli.WriteProductionReport), ready, err
 			}
 			report, err := doctor.Run(ctx, doctor.Options{Bootstrap: t.Bootstrap, TLS: t.TLS, TLSForHost: t.TLSForHost, SASL: t.SASL, Timeout: *timeout})

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/admin/cli"
-	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/admin/operations"
+	"github.com/streambus/streambus/admin/operations/doctor"
 )
 
 // writeDoctorReport prints the findings by subject, then the brokers, then the numbers of problems and warnings.
@@ -15,7 +16,7 @@ func writeDoctorReport(w io.Writer, r *doctor.Report) error {
 	for _, f := range r.Findings {
 		if f.Subject != subject {
 			subject = f.Subject
-			fmt.Fprintln(w, cli.EscapeControl(subject))
+			fmt.Fprintln(w, operations.EscapeControl(subject))
 		}
 		writeDoctorFinding(w, f)
 	}
@@ -27,10 +28,10 @@ func writeDoctorReport(w io.Writer, r *doctor.Report) error {
 }
 
 func writeDoctorFinding(w io.Writer, f doctor.Finding) {
-	fmt.Fprintf(w, "  %-8s %s\n", f.Severity, cli.EscapeControl(f.What))
+	fmt.Fprintf(w, "  %-8s %s\n", f.Severity, operations.EscapeControl(f.What))
 	for _, part := range [][2]string{{"why", f.Why}, {"do", f.Do}} {
 		if part[1] != "" {
-			fmt.Fprintf(w, "           %s: %s\n", part[0], cli.EscapeControl(part[1]))
+			fmt.Fprintf(w, "           %s: %s\n", part[0], operations.EscapeControl(part[1]))
 		}
 	}
 }
@@ -46,7 +47,7 @@ func writeDoctorBrokers(w io.Writer, r *doctor.Report) error {
 		if addresses == "" {
 			addresses = "-"
 		}
-		t.Row(b.Bootstrap, b.Broker, cli.EscapeControl(b.Advertised), addresses, b.Answers)
+		t.Row(b.Bootstrap, b.Broker, operations.EscapeControl(b.Advertised), addresses, b.Answers)
 	}
 	return t.Flush()
 }
@@ -55,5 +56,5 @@ func doctorSummary(r *doctor.Report) string {
 	if r.Problems == 0 && r.Warnings == 0 {
 		return "no problems"
 	}
-	return cli.FormatCount(r.Problems, "problem") + ", " + cli.FormatCount(r.Warnings, "warning")
+	return operations.FormatCount(r.Problems, "problem") + ", " + operations.FormatCount(r.Warnings, "warning")
 }

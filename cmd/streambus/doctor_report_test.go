@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/admin/operations/doctor"
 )
 
 func TestDoctorListsBrokersInEveryFormat(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newFeature(a *app) *cobra.Command {
@@ -34,7 +35,7 @@ func newFeatureDescribe(a *app) *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		features, err := cli.DescribeFeatures(ctx, a.target())
+		features, err := operations.DescribeFeatures(ctx, a.target())
 		if features == nil {
 			return nil, err
 		}
@@ -43,7 +44,7 @@ func newFeatureDescribe(a *app) *cobra.Command {
 }
 
 func newFeatureUpgrade(a *app) *cobra.Command {
-	var o cli.UpdateFeaturesOptions
+	var o operations.UpdateFeaturesOptions
 	c := &cobra.Command{
 		Use:   "upgrade NAME[=LEVEL]...",
 		Short: "Upgrade feature levels",
@@ -61,7 +62,7 @@ streambus.version cannot be downgraded: after upgrading it, nodes cannot be roll
 }
 
 func newFeatureDowngrade(a *app) *cobra.Command {
-	o := cli.UpdateFeaturesOptions{Downgrade: true}
+	o := operations.UpdateFeaturesOptions{Downgrade: true}
 	c := &cobra.Command{
 		Use:   "downgrade NAME=LEVEL...",
 		Short: "Downgrade feature levels; 0 disables a feature",
@@ -74,11 +75,11 @@ func newFeatureDowngrade(a *app) *cobra.Command {
 	return a.updateFeatures(c, &o)
 }
 
-func (a *app) updateFeatures(c *cobra.Command, o *cli.UpdateFeaturesOptions) *cobra.Command {
+func (a *app) updateFeatures(c *cobra.Command, o *operations.UpdateFeaturesOptions) *cobra.Command {
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "validate the levels without applying them")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Levels = args
-		changes, err := cli.UpdateFeatures(ctx, a.target(), *o)
+		changes, err := operations.UpdateFeatures(ctx, a.target(), *o)
 		if changes == nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newGroup(a *app) *cobra.Command {
@@ -24,7 +25,7 @@ func newGroup(a *app) *cobra.Command {
 }
 
 func newGroupList(a *app) *cobra.Command {
-	var o cli.ListGroupsOptions
+	var o operations.ListGroupsOptions
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List groups with their lag and diagnosis",
@@ -34,10 +35,10 @@ func newGroupList(a *app) *cobra.Command {
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	choices(c, &o.States, "state", "only groups in these states", cli.GroupStates)
-	choices(c, &o.Types, "type", "only groups of these types", cli.GroupTypes)
+	choices(c, &o.States, "state", "only groups in these states", operations.GroupStates)
+	choices(c, &o.Types, "type", "only groups of these types", operations.GroupTypes)
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		list, err := cli.ListGroups(ctx, a.target(), o)
+		list, err := operations.ListGroups(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -47,7 +48,7 @@ func newGroupList(a *app) *cobra.Command {
 }
 
 func newGroupDescribe(a *app) *cobra.Command {
-	var o cli.DescribeGroupsOptions
+	var o operations.DescribeGroupsOptions
 	var offsets, members, state bool
 	c := &cobra.Command{
 		Use:   "describe GROUP...",
@@ -76,14 +77,14 @@ For a share group that is ordered by key, it shows the ten keys with the longest
 		if err := exclusive(c, "offsets", "members", "state"); err != nil {
 			return nil, err
 		}
-		o.Groups, o.View = args, cli.GroupOffsets
+		o.Groups, o.View = args, operations.GroupOffsets
 		switch {
 		case members:
-			o.View = cli.GroupMembers
+			o.View = operations.GroupMembers
 		case state:
-			o.View = cli.GroupState
+			o.View = operations.GroupState
 		}
-		list, err := cli.DescribeGroups(ctx, a.target(), o)
+		list, err := operations.DescribeGroups(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -92,7 +93,7 @@ For a share group that is ordered by key, it shows the ten keys with the longest
 }
 
 func newGroupDelete(a *app) *cobra.Command {
-	var o cli.DeleteGroupsOptions
+	var o operations.DeleteGroupsOptions
 	c := &cobra.Command{
 		Use:   "delete GROUP...",
 		Short: "Delete empty groups and their offsets",
@@ -104,7 +105,7 @@ func newGroupDelete(a *app) *cobra.Command {
 	c.Flags().BoolVar(&o.IfExists, "if-exists", false, "ignore groups that do not exist")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Groups = args
-		deleted, err := cli.DeleteGroups(ctx, a.target(), o)
+		deleted, err := operations.DeleteGroups(ctx, a.target(), o)
 		if deleted == nil {
 			return nil, err
 		}
@@ -124,14 +125,14 @@ func newGroupDeleteOffsets(a *app) *cobra.Command {
 	}
 	a.topicFlag(c, &topics)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		selections, err := cli.ParseSelections(topics)
+		selections, err := operations.ParseSelections(topics)
 		if err == nil && len(selections) == 0 {
 			err = usage(c, errors.New("--topic is required"))
 		}
 		if err != nil {
 			return nil, err
 		}
-		deleted, err := cli.DeleteGroupOffsets(ctx, a.target(), args[0], selections)
+		deleted, err := operations.DeleteGroupOffsets(ctx, a.target(), args[0], selections)
 		if deleted == nil {
 			return nil, err
 		}
@@ -140,7 +141,7 @@ func newGroupDeleteOffsets(a *app) *cobra.Command {
 }
 
 func newGroupResetOffsets(a *app) *cobra.Command {
-	var o cli.ResetOffsetsOptions
+	var o operations.ResetOffsetsOptions
 	var topics []string
 	var dryRun, export bool
 	c := &cobra.Command{
@@ -175,11 +176,11 @@ is optional. Group ids with control characters are quoted as $'a\x1b'.`,
 		if err != nil {
 			return nil, err
 		}
-		if o.Topics, err = cli.ParseSelections(topics); err != nil {
+		if o.Topics, err = operations.ParseSelections(topics); err != nil {
 			return nil, err
 		}
 		o.Groups = args
-		reset, err := cli.ResetOffsets(ctx, a.target(), o)
+		reset, err := operations.ResetOffsets(ctx, a.target(), o)
 		if reset == nil {
 			return nil, err
 		}
@@ -190,14 +191,14 @@ is optional. Group ids with control characters are quoted as $'a\x1b'.`,
 			a.say("nothing was changed: add --execute to commit these offsets")
 		}
 		if export {
-			return cli.WithTable(reset, cli.WriteResetCSV), err
+			return cli.WithTable(reset, operations.WriteResetCSV), err
 		}
 		return cli.WithTable(reset, cli.WriteOffsetReset), err
 	})
 }
 
 // resetFlags adds the flags that say where to move offsets. A reset needs exactly one of them.
-func resetFlags(c *cobra.Command, to *cli.ResetTo) {
+func resetFlags(c *cobra.Command, to *operations.ResetTo) {
 	f := c.Flags()
 	f.BoolVar(&to.Earliest, "to-earliest", false, "reset to the earliest offset")
 	f.BoolVar(&to.Latest, "to-latest", false, "reset to the latest offset")
@@ -218,8 +219,8 @@ func (a *app) topicFlag(c *cobra.Command, topics *[]string) {
 
 // groups completes names of groups.
 func (a *app) groups(many bool) completion {
-	return a.complete(many, func(ctx context.Context, t cli.Target) ([]string, error) {
-		list, err := cli.ListGroups(ctx, t, cli.ListGroupsOptions{})
+	return a.complete(many, func(ctx context.Context, t operations.Target) ([]string, error) {
+		list, err := operations.ListGroups(ctx, t, operations.ListGroupsOptions{})
 		names := make([]string, len(list))
 		for i, g := range list {
 			names[i] = g.Group

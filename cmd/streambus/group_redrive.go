@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newGroupRedrive(a *app) *cobra.Command {
-	var o cli.RedriveOptions
+	var o operations.RedriveOptions
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "redrive GROUP",
@@ -38,12 +39,12 @@ records, so an interrupted or repeated command continues at the first dead lette
 			return nil, err
 		}
 		o.Group = args[0]
-		redrive, err := cli.RedriveDeadLetters(ctx, a.target(), o)
+		redrive, err := operations.RedriveDeadLetters(ctx, a.target(), o)
 		if redrive == nil {
 			return nil, err
 		}
 		for _, w := range redrive.Warnings {
-			a.say("warning: " + cli.EscapeControl(w))
+			a.say("warning: " + operations.EscapeControl(w))
 		}
 		if !o.Execute && !dryRun && len(redrive.Topics) > 0 {
 			a.say("nothing was changed: add --execute to send these records")

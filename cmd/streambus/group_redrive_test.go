@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -314,7 +314,7 @@ func TestInterruptedRedriveLosesNothing(t *testing.T) {
 		"crash after the records": {kmsg.AddOffsetsToTxn, func(redriveCluster, func()) bool { return true }},
 		"crash before the commit": {kmsg.EndTxn, func(redriveCluster, func()) bool { return true }},
 		"another redrive has started": {kmsg.EndTxn, func(c redriveCluster, _ func()) bool {
-			if _, err := cli.RedriveDeadLetters(c.t.Context(), cli.Target{Bootstrap: []string{c.address}}, cli.RedriveOptions{Group: "workers", Execute: true}); err != nil {
+			if _, err := operations.RedriveDeadLetters(c.t.Context(), operations.Target{Bootstrap: []string{c.address}}, operations.RedriveOptions{Group: "workers", Execute: true}); err != nil {
 				c.t.Error(err)
 			}
 			return false
@@ -344,11 +344,11 @@ func TestInterruptedRedriveLosesNothing(t *testing.T) {
 				}
 				return nil
 			}
-			target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			target := operations.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 				conn, err := new(net.Dialer).DialContext(ctx, network, address)
 				return interceptedConn{conn, intercept}, err
 			})}}
-			result, err := cli.RedriveDeadLetters(ctx, target, cli.RedriveOptions{Group: "workers", Execute: true})
+			result, err := operations.RedriveDeadLetters(ctx, target, operations.RedriveOptions{Group: "workers", Execute: true})
 			if err == nil || result == nil || result.Sent == 4 || requests.Load() < 3 {
 				t.Fatalf("%+v, %v after %d requests", result, err, requests.Load())
 			}
@@ -390,13 +390,13 @@ func (c *unconfirmedConn) Read(p []byte) (int, error) {
 func TestRedriveRepeatsAnUnconfirmedCommit(t *testing.T) {
 	t.Parallel()
 	c := startRedriveCluster(t)
-	redrive := func(failures int32) (*cli.Redrive, error) {
+	redrive := func(failures int32) (*operations.Redrive, error) {
 		var requests atomic.Int32
-		target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		target := operations.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			return &unconfirmedConn{Conn: conn, fail: func() bool { return requests.Add(1) <= failures }}, err
 		})}}
-		return cli.RedriveDeadLetters(t.Context(), target, cli.RedriveOptions{Group: "workers", Execute: true})
+		return operations.RedriveDeadLetters(t.Context(), target, operations.RedriveOptions{Group: "workers", Execute: true})
 	}
 	c.fail("first")
 	result, err := redrive(2)
@@ -425,11 +425,11 @@ func TestRedriveReportsDeadLettersDeletedAfterItsPlan(t *testing.T) {
 		}
 		return nil
 	}
-	target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+	target := operations.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		return interceptedConn{conn, intercept}, err
 	})}}
-	result, err := cli.RedriveDeadLetters(t.Context(), target, cli.RedriveOptions{Group: "workers", Execute: true})
+	result, err := operations.RedriveDeadLetters(t.Context(), target, operations.RedriveOptions{Group: "workers", Execute: true})
 	if err != nil || result.Sent != 1 || len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "offsets 0 to 1 were deleted") {
 		t.Errorf("%+v, %v", result, err)
 	}
@@ -453,13 +453,13 @@ func TestFencedRedriveWithoutRecordsDoesNotRewindTheProgress(t *testing.T) {
 		}
 		return nil
 	}
-	target := cli.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+	target := operations.Target{Bootstrap: []string{c.address}, Options: []kgo.Opt{kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)
 		return interceptedConn{conn, intercept}, err
 	})}}
 	result := make(chan error, 1)
 	go func() {
-		_, err := cli.RedriveDeadLetters(t.Context(), target, cli.RedriveOptions{Group: "workers", Execute: true})
+		_, err := operations.RedriveDeadLetters(t.Context(), target, operations.RedriveOptions{Group: "workers", Execute: true})
 		result <- err
 	}()
 	select {

@@ -6,9 +6,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
-func newIceberg(streams stdio, target func() cli.Target, topics completion,
+func newIceberg(streams stdio, target func() operations.Target, topics completion,
 	answer func(*cobra.Command, func(context.Context, []string) (cli.Printable, error)) *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "iceberg",
@@ -31,7 +32,7 @@ The exit code is 1 if a named topic has no table, if commits or maintenance fail
 	}
 	partitions := status.Flags().Bool("partitions", false, "show the progress of each partition")
 	c.AddCommand(answer(status, func(ctx context.Context, args []string) (cli.Printable, error) {
-		list, err := cli.IcebergStatus(ctx, target(), cli.IcebergStatusOptions{Topics: args, Partitions: *partitions})
+		list, err := operations.IcebergStatus(ctx, target(), operations.IcebergStatusOptions{Topics: args, Partitions: *partitions})
 		if err != nil {
 			return nil, err
 		}

@@ -7,12 +7,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // icebergAction runs a subcommand of iceberg.
 type icebergAction = func(context.Context, []string) (cli.Printable, error)
 
-func newIcebergNewTable(target func() cli.Target) (*cobra.Command, icebergAction) {
+func newIcebergNewTable(target func() operations.Target) (*cobra.Command, icebergAction) {
 	c := &cobra.Command{
 		Use:   "new-table TOPIC",
 		Short: "Start a new table from an offset, or from now",
@@ -22,17 +23,17 @@ its rows and dead letters, but gets no more, and cannot be resumed. If iceberg.m
   streambus iceberg new-table orders --offset 0:1500 --from earliest`,
 		Args: takes(1, 1),
 	}
-	var o cli.NewIcebergTableOptions
+	var o operations.NewIcebergTableOptions
 	f := c.Flags()
 	f.StringVar(&o.From, "from", "", "where the partitions without --offset begin: earliest, now, or an offset")
 	offsets := f.StringSlice("offset", nil, "begin at PARTITION:OFFSET; an offset of -1 or end is now; repeatable")
 	f.BoolVar(&o.DryRun, "dry-run", false, "only show the offsets")
 	return c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
 		o.Topic = args[0]
-		if o.Offsets, err = cli.ParseDeleteOffsets(*offsets); err != nil {
+		if o.Offsets, err = operations.ParseDeleteOffsets(*offsets); err != nil {
 			return nil, err
 		}
-		table, err := cli.NewIcebergTable(ctx, target(), o)
+		table, err := operations.NewIcebergTable(ctx, target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -40,7 +41,7 @@ its rows and dead letters, but gets no more, and cannot be resumed. If iceberg.m
 	}
 }
 
-func newIcebergReplay(target func() cli.Target) (*cobra.Command, icebergAction) {
+func newIcebergReplay(target func() operations.Target) (*cobra.Command, icebergAction) {
 	c := &cobra.Command{
 		Use:   "replay TOPIC",
 		Short: "Convert a table's dead letters again",
@@ -53,7 +54,7 @@ The exit code is 1 if the replay does not finish within --max-wait, or if it has
 	}
 	maxWait := c.Flags().Duration("max-wait", 30*time.Minute, "how long to wait for the result; 0 only starts the replay")
 	return c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		replay, err := cli.ReplayIcebergDeadLetters(ctx, target(), args[0], *maxWait)
+		replay, err := operations.ReplayIcebergDeadLetters(ctx, target(), args[0], *maxWait)
 		if replay == nil {
 			return nil, err
 		}
@@ -61,7 +62,7 @@ The exit code is 1 if the replay does not finish within --max-wait, or if it has
 	}
 }
 
-func newIcebergTakeOver(streams stdio, target func() cli.Target) (*cobra.Command, icebergAction) {
+func newIcebergTakeOver(streams stdio, target func() operations.Target) (*cobra.Command, icebergAction) {
 	c := &cobra.Command{
 		Use:   "take-over [TOPIC...]",
 		Short: "Continue the original cluster's tables after a restore",
@@ -78,7 +79,7 @@ that cluster is running. Afterwards that cluster can never write to these tables
 				return nil, err
 			}
 		}
-		tables, err := cli.TakeOverIcebergTables(ctx, target(), cli.TakeOverIcebergOptions{Topics: args, All: *all})
+		tables, err := operations.TakeOverIcebergTables(ctx, target(), operations.TakeOverIcebergOptions{Topics: args, All: *all})
 		if tables == nil {
 			return nil, err
 		}

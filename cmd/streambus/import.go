@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/migration/kafkaimport/disk"
@@ -110,13 +111,13 @@ type imported struct {
 // WriteTable prints what was left out or recovered, a summary, and what comes next.
 func (r *imported) WriteTable(w io.Writer) error {
 	for _, note := range r.Notes {
-		fmt.Fprintln(w, cli.EscapeControl(note))
+		fmt.Fprintln(w, operations.EscapeControl(note))
 	}
 	if len(r.Differences) > 0 {
 		fmt.Fprintln(w, "Differences from Kafka:")
 	}
 	for _, difference := range r.Differences {
-		fmt.Fprintln(w, "  "+cli.EscapeControl(difference))
+		fmt.Fprintln(w, "  "+operations.EscapeControl(difference))
 	}
 	if len(r.Objections) > 0 {
 		_, err := fmt.Fprintf(w, "Nothing was changed. Objections to resolve before the import: %d\n", len(r.Objections))
@@ -131,7 +132,7 @@ func (r *imported) WriteTable(w io.Writer) error {
 		"%d topics, %d ACLs, %d credentials, %d quotas; on this node %d partitions with %s in %d segments\n"+
 		"Kafka's files use disk space, regardless of retention, until you delete them, and give up the rollback, with: streambus import finish\n"+
 		"%s\n",
-		r.Node, cli.EscapeControl(r.Cluster), verb, strings.Join(r.Dirs, ", "), r.Topics, r.ACLs, r.Users, r.Quotas, r.Partitions, cli.FormatBytes(r.Bytes), r.Segments, next)
+		r.Node, operations.EscapeControl(r.Cluster), verb, strings.Join(r.Dirs, ", "), r.Topics, r.ACLs, r.Users, r.Quotas, r.Partitions, operations.FormatBytes(r.Bytes), r.Segments, next)
 	return err
 }
 
@@ -146,7 +147,7 @@ configs, ACLs, users and quotas are printed as Kafka commands. The command can b
   streambus import back -b broker1:9092`,
 		Args: takes(0, 0),
 	}
-	var o cli.ImportBackOptions
+	var o operations.ImportBackOptions
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would and would not be written back")
 	c.Flags().BoolVar(&o.Cancel, "cancel", false, "accept writes again after an incomplete rollback")
 	c.Flags().BoolVar(&o.LeaveNewPartitions, "leave-new-partitions", false, "roll back without the records of partitions created after the import")
@@ -161,7 +162,7 @@ configs, ACLs, users and quotas are printed as Kafka commands. The command can b
 		}
 		o.Progress = a.progress("B", 0)
 		defer o.Progress.Done()
-		result, err := cli.ImportBack(ctx, a.target(), o)
+		result, err := operations.ImportBack(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +215,7 @@ type finished struct {
 func (r *finished) WriteTable(w io.Writer) error {
 	outcome := "were removed: retention now frees disk space"
 	if r.DryRun {
-		outcome = fmt.Sprintf("would be removed, after verifying %s", cli.FormatBytes(r.Unchecked))
+		outcome = fmt.Sprintf("would be removed, after verifying %s", operations.FormatBytes(r.Unchecked))
 	}
 	_, err := fmt.Fprintf(w, "Kafka's %d logs in %s %s\n", r.Logs, strings.Join(r.Dirs, ", "), outcome)
 	return err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/node"
@@ -21,7 +21,7 @@ func loadWithDefaults(c *cobra.Command, src sourceFlags, sources config.Sources)
 	reported := map[string]bool{}
 	for {
 		cfg, warnings, err := src.interpret(c, sources)
-		usage, ok := errors.AsType[*cli.UsageError](err)
+		usage, ok := errors.AsType[*operations.UsageError](err)
 		if !ok {
 			return cfg, warnings, errors.Join(append(errs, err)...)
 		}
@@ -33,7 +33,7 @@ func loadWithDefaults(c *cobra.Command, src sourceFlags, sources config.Sources)
 				continue
 			}
 			reported[id] = true
-			errs = append(errs, &cli.UsageError{Err: problem})
+			errs = append(errs, &operations.UsageError{Err: problem})
 			if setting != "" {
 				sources.Set = append(sources.Set, setting)
 			}

@@ -1,13 +1,13 @@
 package main
 
-// Package cli describes a partition without offsets in its row, and returns no error, because the API responds with such rows. These functions
+// Package operations describes a partition without offsets in its row, and returns no error, because the API responds with such rows. These functions
 // turn them into the command's error.
 
 import (
 	"cmp"
 	"fmt"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // missingOffsets counts the partitions whose offsets could not be read.
@@ -34,7 +34,7 @@ func (m *missingOffsets) err() error {
 	return fmt.Errorf("the result is incomplete (see `streambus cluster health`): no offsets for %s %s", which, m.first)
 }
 
-func checkTopicOffsets(list cli.TopicDescriptions) error {
+func checkTopicOffsets(list operations.TopicDescriptions) error {
 	var missing missingOffsets
 	for _, d := range list {
 		for _, p := range d.Partitions {
@@ -46,7 +46,7 @@ func checkTopicOffsets(list cli.TopicDescriptions) error {
 	return missing.err()
 }
 
-func checkPartitionOffsets(list cli.PartitionList) error {
+func checkPartitionOffsets(list operations.PartitionList) error {
 	var missing missingOffsets
 	for i := range list {
 		if p := &list[i]; p.Start == nil || p.End == nil {
@@ -56,7 +56,7 @@ func checkPartitionOffsets(list cli.PartitionList) error {
 	return missing.err()
 }
 
-func checkGroupOffsets(list cli.GroupDescriptions) error {
+func checkGroupOffsets(list operations.GroupDescriptions) error {
 	var missing missingOffsets
 	for i := range list {
 		for _, p := range list[i].Partitions {
@@ -69,7 +69,7 @@ func checkGroupOffsets(list cli.GroupDescriptions) error {
 }
 
 // checkTopicConfigs names the first topic whose configs could not be read.
-func checkTopicConfigs(list cli.TopicDescriptions) error {
+func checkTopicConfigs(list operations.TopicDescriptions) error {
 	for _, d := range list {
 		if d.Configs == nil {
 			return fmt.Errorf("cannot read the configs of topic %s; `streambus config describe topic %[1]s` shows why", d.Name)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/cli/kafkatools"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 const runClassTool = "kafka-run-class"
@@ -81,7 +81,7 @@ func runKafkaTool(name string, args []string, io stdio) int {
 		return exitClean
 	}
 	for _, e := range unjoin(err) {
-		fmt.Fprintln(io.err, name+": "+cli.Explain(e))
+		fmt.Fprintln(io.err, name+": "+operations.Explain(e))
 	}
 	return exitFailed
 }

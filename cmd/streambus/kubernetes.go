@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
 	"github.com/streambus/streambus/internal/config"
 )
@@ -75,14 +75,14 @@ func newKubernetes(a *app) *cobra.Command {
 }
 
 // checkScale connects to the cluster only to scale down, so that an upgrade can still repair a cluster that is unavailable.
-func checkScale(ctx context.Context, target cli.Target, deployed, wanted kube.Size) error {
+func checkScale(ctx context.Context, target operations.Target, deployed, wanted kube.Size) error {
 	if wanted.Voters != deployed.Voters {
 		return fmt.Errorf("replicas is the number of quorum voters and cannot change from %d to %d: scale with brokers.replicas", deployed.Voters, wanted.Voters)
 	}
 	if wanted.Nodes >= deployed.Nodes {
 		return nil
 	}
-	cluster, err := cli.DescribeCluster(cli.Fresh(ctx), target, cli.DescribeClusterOptions{})
+	cluster, err := operations.DescribeCluster(operations.Fresh(ctx), target, operations.DescribeClusterOptions{})
 	if err != nil {
 		return fmt.Errorf("cannot verify that the nodes to remove are drained: %w; keep brokers.replicas until the cluster responds", err)
 	}
@@ -104,7 +104,7 @@ func checkScale(ctx context.Context, target cli.Target, deployed, wanted kube.Si
 }
 
 // storedReplicas counts the replicas in a broker's log directories. Unlike Metadata, this includes topics that ACLs hide from the caller.
-func storedReplicas(ctx context.Context, target cli.Target, broker int32) (int, error) {
+func storedReplicas(ctx context.Context, target operations.Target, broker int32) (int, error) {
 	client, err := target.Connect(ctx)
 	if err != nil {
 		return 0, err

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/node"
@@ -35,7 +35,7 @@ func checkConfig(load func() (*config.Config, []config.Warning, error), mounts c
 	for _, w := range warnings {
 		say("warning: node " + os.Getenv("KAFKA_NODE_ID") + ": " + w.String())
 	}
-	if usage, ok := errors.AsType[*cli.UsageError](err); ok {
+	if usage, ok := errors.AsType[*operations.UsageError](err); ok {
 		err = usage.Err
 	}
 	if err == nil && len(missing) == 0 {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
 	"github.com/streambus/streambus/internal/text/textfile"
 	"github.com/streambus/streambus/security"
@@ -26,25 +26,25 @@ type declaredTopic struct {
 
 // warnOfIgnoredValues reports the declared topics and users that the upgrade will not apply, because the chart only creates them. It also
 // records an event, because Argo CD and Flux do not show the output of a hook that succeeds. It never stops the upgrade.
-func warnOfIgnoredValues(ctx context.Context, client *kube.Client, target cli.Target, set *kube.StatefulSet, say func(string)) {
+func warnOfIgnoredValues(ctx context.Context, client *kube.Client, target operations.Target, set *kube.StatefulSet, say func(string)) {
 	const maxEventBytes = 1024
 	ctx, cancel := context.WithTimeout(ctx, 2*preflightRequestTimeout)
 	defer cancel()
 	warnings, err := ignoredValues(ctx, target, os.Getenv("RELEASE_TOPICS"), os.Getenv("RELEASE_USERS_FILE"))
 	if err != nil {
-		say("warning: cannot compare the declared topics and users with the cluster: " + cli.Explain(err))
+		say("warning: cannot compare the declared topics and users with the cluster: " + operations.Explain(err))
 	}
 	for _, w := range warnings {
 		say("warning: " + w)
 	}
 	if message := strings.Join(warnings, ". "); message != "" {
 		if err := client.Warn(ctx, set, "ValuesNotApplied", strings.ToValidUTF8(message[:min(len(message), maxEventBytes)], "")); err != nil {
-			say("warning: cannot record an event: " + cli.Explain(err))
+			say("warning: cannot record an event: " + operations.Explain(err))
 		}
 	}
 }
 
-func ignoredValues(ctx context.Context, target cli.Target, topicsJSON, usersFile string) ([]string, error) {
+func ignoredValues(ctx context.Context, target operations.Target, topicsJSON, usersFile string) ([]string, error) {
 	var topics []declaredTopic
 	if err := json.Unmarshal([]byte(topicsJSON), &topics); err != nil {
 		return nil, fmt.Errorf("RELEASE_TOPICS: %w", err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
@@ -29,7 +29,7 @@ func TestScaleDownCountsReplicasThatACLsHide(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = n.Stop(context.Background()) })
 	scaleDown := func() error {
-		return checkScale(t.Context(), cli.Target{Bootstrap: []string{n.Addr()}, Timeout: 2 * time.Minute}, kube.Size{Voters: 1, Nodes: 2}, kube.Size{Voters: 1, Nodes: 1})
+		return checkScale(t.Context(), operations.Target{Bootstrap: []string{n.Addr()}, Timeout: 2 * time.Minute}, kube.Size{Voters: 1, Nodes: 2}, kube.Size{Voters: 1, Nodes: 1})
 	}
 	if err := scaleDown(); err != nil {
 		t.Fatalf("empty node: %v", err)
@@ -41,7 +41,7 @@ func TestScaleDownCountsReplicasThatACLsHide(t *testing.T) {
 	if err := scaleDown(); err == nil || !strings.Contains(err.Error(), "cluster drain 1") {
 		t.Errorf("node with a hidden replica: %v", err)
 	}
-	_, err = cli.Drain(t.Context(), cli.Target{Bootstrap: []string{n.Addr()}}, cli.DrainOptions{Node: 1})
+	_, err = operations.Drain(t.Context(), operations.Target{Bootstrap: []string{n.Addr()}}, operations.DrainOptions{Node: 1})
 	if err == nil || !strings.Contains(err.Error(), "cannot describe topics orders") {
 		t.Errorf("drain of that node: %v", err)
 	}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
 	"github.com/streambus/streambus/internal/health"
 )
@@ -28,7 +28,7 @@ const (
 )
 
 // checkUpgrade compares the StatefulSets that the chart has rendered, that of the brokers first, with the deployed ones.
-func checkUpgrade(ctx context.Context, client *kube.Client, target cli.Target, skip []string, say func(string)) error {
+func checkUpgrade(ctx context.Context, client *kube.Client, target operations.Target, skip []string, say func(string)) error {
 	var wanted []*kube.StatefulSet
 	if err := json.Unmarshal([]byte(os.Getenv("RELEASE_STATEFULSETS")), &wanted); err != nil || len(wanted) == 0 {
 		return errors.Join(errors.New("RELEASE_STATEFULSETS must be a JSON list of StatefulSets"), err)
@@ -87,7 +87,7 @@ func readUpgrades(ctx context.Context, client *kube.Client, wanted []*kube.State
 	return upgrades, nil
 }
 
-func checkSize(ctx context.Context, target cli.Target, u *kube.Upgrade) error {
+func checkSize(ctx context.Context, target operations.Target, u *kube.Upgrade) error {
 	deployed, err := u.Deployed.Size()
 	if err != nil {
 		return err
@@ -103,10 +103,10 @@ func checkSize(ctx context.Context, target cli.Target, u *kube.Upgrade) error {
 }
 
 // awaitSafeRollout returns the last refusal if the rollout has not become safe within rolloutWait.
-func awaitSafeRollout(ctx context.Context, client *kube.Client, target cli.Target, wanted []*kube.StatefulSet) error {
+func awaitSafeRollout(ctx context.Context, client *kube.Client, target operations.Target, wanted []*kube.StatefulSet) error {
 	restartCheck := func(node int32) (*health.Restart, error) {
 		// No wait would give a replica to a topic that has only one.
-		result, err := cli.CheckRestart(ctx, target, node, []string{"no_redundancy"})
+		result, err := operations.CheckRestart(ctx, target, node, []string{"no_redundancy"})
 		return (*health.Restart)(result), err
 	}
 	for deadline := time.Now().Add(rolloutWait); ; {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/network/clientconfig"
 	"github.com/streambus/streambus/migration/link/wire"
 	"github.com/streambus/streambus/security/mskiam"
@@ -41,7 +42,7 @@ func bypassesCurrentProfile(c *cobra.Command, profiles *cli.Profiles) bool {
 }
 
 // askLink completes a command that sends r, with its argument as the link's name. complete may be nil.
-func (a *app) askLink(c *cobra.Command, r *cli.LinkRequest, complete func() error) *cobra.Command {
+func (a *app) askLink(c *cobra.Command, r *operations.LinkRequest, complete func() error) *cobra.Command {
 	if c.ValidArgsFunction == nil {
 		c.ValidArgsFunction = cobra.NoFileCompletions
 	}
@@ -52,7 +53,7 @@ func (a *app) askLink(c *cobra.Command, r *cli.LinkRequest, complete func() erro
 				return nil, err
 			}
 		}
-		answer, err := cli.AskLink(ctx, a.target(), *r)
+		answer, err := operations.AskLink(ctx, a.target(), *r)
 		if err != nil {
 			return nil, a.listObjections(err)
 		}
@@ -76,19 +77,19 @@ func (a *app) listObjections(err error) error {
 }
 
 // changeLink is askLink for a command that changes something.
-func (a *app) changeLink(c *cobra.Command, r *cli.LinkRequest, complete func() error) *cobra.Command {
+func (a *app) changeLink(c *cobra.Command, r *operations.LinkRequest, complete func() error) *cobra.Command {
 	c.Args = takes(1, 1)
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "validate the request without changing anything")
 	return a.askLink(c, r, complete)
 }
 
 // linkAccess adds the flags --NAME and --NAME-profile. The result reads them, and returns nil if neither is given.
-func (a *app) linkAccess(c *cobra.Command, name, what string) func() (*cli.LinkAccess, error) {
+func (a *app) linkAccess(c *cobra.Command, name, what string) func() (*operations.LinkAccess, error) {
 	addresses := c.Flags().StringSlice(name, nil, "addresses "+what+", host:port")
 	profile := c.Flags().String(name+"-profile", "", "profile with the addresses, TLS and SASL settings "+what)
 	_ = c.RegisterFlagCompletionFunc(name+"-profile", a.profileNames)
-	return func() (*cli.LinkAccess, error) {
-		var t cli.Target
+	return func() (*operations.LinkAccess, error) {
+		var t operations.Target
 		if *profile != "" {
 			profiles, err := a.loadProfiles()
 			if err != nil {
@@ -128,7 +129,7 @@ The brokers store the link's credentials and never return them.`,
   streambus link create eu --from-profile eu --mode readable --topics 'orders.*' --rename eu. --bandwidth 50000000
   streambus link create regions --from east-1:9092 --back west-1:9092 -b west-1:9092`,
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	source, back := a.linkAccess(c, "from", "of the source"), a.linkAccess(c, "back", "by which the source reaches this cluster")
 	f, s := c.Flags(), &r.Settings
 	f.AddFlagSet(linkSettingFlags(s))
@@ -160,7 +161,7 @@ The brokers store the link's credentials and never return them.`,
 const linkModeUsage = "standby: redirect clients to the source; forwarding: forward their requests, for a live switch; readable: serve consumers here"
 
 // linkSettingFlags returns the flags of the settings that can be altered.
-func linkSettingFlags(s *cli.LinkSettings) *pflag.FlagSet {
+func linkSettingFlags(s *operations.LinkSettings) *pflag.FlagSet {
 	f := pflag.NewFlagSet("settings", pflag.ContinueOnError)
 	f.StringVar(&s.Topics, "topics", "", "only topics whose whole names match this regular expression")
 	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "exclude topics whose whole names match this regular expression")
@@ -181,7 +182,7 @@ func newLinkAlter(a *app) *cobra.Command {
 		Example: `  streambus link alter old --exclude-topics heartbeats --delete-mirrors
   streambus link alter old --unset bandwidth`,
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	source := a.linkAccess(c, "from", "of the source")
 	back := a.linkAccess(c, "back", "by which the source reaches this cluster")
 	settings := linkSettingFlags(&r.Settings)
@@ -216,7 +217,7 @@ func newLinkDescribe(a *app) *cobra.Command {
   streambus link describe old --partitions -o json`,
 		Args: takes(0, 1),
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	c.Flags().BoolVar(&r.Partitions, "partitions", false, "show all partitions, not only stalled ones")
 	return a.askLink(c, r, nil)
 }
@@ -232,7 +233,7 @@ With an unpaired source, such as Apache Kafka, stop its direct clients and its s
 while it finds clients there, or users that differ. Afterwards the link reports late writes to the source: see "link save".`,
 		Example: `  streambus link switch regions -b west-1:9092`,
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "reject the switch if the lag exceeds this many records")
 	c.Flags().BoolVar(&r.Force, "force", false, "switch although the source has consumers, a schema registry, different users or different offsets")
 	idle := c.Flags().Duration("idle", 10*time.Second, "how long an unpaired source must have received no records; at least 1s")
@@ -259,7 +260,7 @@ The command lists how far each group's offsets trail; --dry-run shows that befor
 		Example: `  streambus link promote regions --dry-run
   streambus link promote regions`,
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "force", false, "promote even if the source is reachable")
 	return a.changeLink(c, r, nil)
 }
@@ -272,7 +273,7 @@ func newLinkRecopy(a *app) *cobra.Command {
 The source is not changed.`,
 		Example: `  streambus link recopy orders`,
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "force", false, "delete the mirror although the source no longer has its topic")
 	return a.changeLink(c, r, nil)
 }
@@ -286,7 +287,7 @@ TOPIC itself is not changed.`,
 		Example: `  streambus link save old
   streambus consume orders.lost --offset earliest --until-end`,
 	}
-	return a.changeLink(c, &cli.LinkRequest{}, nil)
+	return a.changeLink(c, &operations.LinkRequest{}, nil)
 }
 
 func newLinkDelete(a *app) *cobra.Command {
@@ -298,7 +299,7 @@ Records that the source received after a switch must be saved first, with "link 
 except that the topic configs which "link back" has replaced there are restored. The deletion ends the way back.`,
 		Example: `  streambus link delete old`,
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "delete-mirrors", false, "delete the mirrors too, with their records")
 	c.Flags().BoolVar(&r.IgnoreLateWrites, "force", false, "delete the link although the source has unsaved late writes, or clients are being forwarded")
 	return a.changeLink(c, r, nil)

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newLinkBack(a *app) *cobra.Command {
@@ -26,7 +27,7 @@ The command deletes no record. After an interruption, repeat it: it copies no re
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	var r cli.LinkRequest
+	var r operations.LinkRequest
 	var copyOnly bool
 	c.Flags().BoolVar(&copyOnly, "copy", false, "keep the source up to date from now on, and go on accepting writes")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "list the objections, or what would be copied, without changing anything")
@@ -41,7 +42,7 @@ The command deletes no record. After an interruption, repeat it: it copies no re
 		r.Name = args[0]
 		if copyOnly {
 			r.Op = "back-copy"
-			result, err := cli.AskLink(ctx, a.target(), r)
+			result, err := operations.AskLink(ctx, a.target(), r)
 			if err != nil {
 				return nil, a.listObjections(err)
 			}
@@ -49,7 +50,7 @@ The command deletes no record. After an interruption, repeat it: it copies no re
 		}
 		progress := a.progress("records", 0)
 		defer progress.Done()
-		result, err := cli.LinkBack(ctx, a.target(), r, progress)
+		result, err := operations.LinkBack(ctx, a.target(), r, progress)
 		if err != nil {
 			for _, note := range result.Notes {
 				a.say(note)

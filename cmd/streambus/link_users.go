@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/text/textfile"
@@ -33,7 +33,7 @@ imported. A .checkpoint file without the log beside it is accepted, but may be o
 		Example:           `  streambus link users /var/lib/kafka/data/__cluster_metadata-0`,
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 	}
-	r := &cli.LinkRequest{}
+	r := &operations.LinkRequest{}
 	c.Flags().BoolVar(&r.Force, "replace", false, "also overwrite credentials that were set in this cluster")
 	return a.changeLink(c, r, func() error {
 		users, asOf, err := readKafkaUsers(r.Name)
@@ -42,7 +42,7 @@ imported. A .checkpoint file without the log beside it is accepted, but may be o
 		}
 		r.UsersAsOf = asOf
 		for u, keys := range users {
-			r.Users = append(r.Users, cli.LinkUser{
+			r.Users = append(r.Users, operations.LinkUser{
 				Name: u.Name, Mechanism: int8(u.Mechanism), Iterations: keys.Iterations,
 				Salt: keys.Salt, StoredKey: []byte(keys.StoredKey.Reveal()), ServerKey: []byte(keys.ServerKey.Reveal()),
 			})
@@ -51,7 +51,7 @@ imported. A .checkpoint file without the log beside it is accepted, but may be o
 	})
 }
 
-// readKafkaUsers returns the credentials at a path, and the time at which they were current (see cli.LinkRequest.UsersAsOf).
+// readKafkaUsers returns the credentials at a path, and the time at which they were current (see operations.LinkRequest.UsersAsOf).
 func readKafkaUsers(path string) (users map[controller.ScramUser]security.ScramCredential, asOf int64, err error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/security/jwt"
 )
 
@@ -53,7 +54,7 @@ func (l *loginCommands) logout() *cobra.Command {
 }
 
 // withProfile completes a command that works on the credentials of the selected profile.
-func (l *loginCommands) withProfile(c *cobra.Command, run func(c *cobra.Command, profile string, stored cli.SASL) error) *cobra.Command {
+func (l *loginCommands) withProfile(c *cobra.Command, run func(c *cobra.Command, profile string, stored operations.SASL) error) *cobra.Command {
 	c.Args = takes(0, 0)
 	c.ValidArgsFunction = cobra.NoFileCompletions
 	l.app.profiles(c)
@@ -78,8 +79,8 @@ func (l *loginCommands) path() string {
 	return path
 }
 
-func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL) error {
-	if stored != (cli.SASL{Mechanism: stored.Mechanism, OIDC: stored.OIDC}) {
+func (l *loginCommands) logIn(c *cobra.Command, profile string, stored operations.SASL) error {
+	if stored != (operations.SASL{Mechanism: stored.Mechanism, OIDC: stored.OIDC}) {
 		return usage(c, fmt.Errorf("profile %s has other credentials: add a profile without any", profile))
 	}
 	if l.printToken {
@@ -116,7 +117,7 @@ func (l *loginCommands) logIn(c *cobra.Command, profile string, stored cli.SASL)
 	return nil
 }
 
-func (l *loginCommands) print(c *cobra.Command, stored cli.SASL) error {
+func (l *loginCommands) print(c *cobra.Command, stored operations.SASL) error {
 	if l.flags != (cli.OIDC{}) || stored.OIDC == nil {
 		return usage(c, errors.New("--print-token uses an existing login: run streambus login without it first"))
 	}
@@ -124,11 +125,11 @@ func (l *loginCommands) print(c *cobra.Command, stored cli.SASL) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(l.app.out, cli.EscapeControl(token))
+	_, err = fmt.Fprintln(l.app.out, operations.EscapeControl(token))
 	return err
 }
 
-func (l *loginCommands) logOut(c *cobra.Command, profile string, stored cli.SASL) error {
+func (l *loginCommands) logOut(c *cobra.Command, profile string, stored operations.SASL) error {
 	login := cli.StoredOIDC(stored)
 	if login.Issuer == "" {
 		return usage(c, fmt.Errorf("profile %s does not use streambus login", profile))
@@ -148,7 +149,7 @@ func (l *loginCommands) store(name string, login cli.OIDC) error {
 		if err != nil {
 			return err
 		}
-		profile.SASL = cli.SASL{Mechanism: "OAUTHBEARER", OIDC: login}
+		profile.SASL = operations.SASL{Mechanism: "OAUTHBEARER", OIDC: login}
 		p.Profiles[name] = profile
 		return nil
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -137,7 +138,7 @@ func TestProduceWaitsForAnAdvertisedAddressToWork(t *testing.T) {
 	address := broker(t, "late.invalid:9092")
 	for _, cause := range []error{&net.DNSError{Name: "late.invalid", Err: "no such host", IsNotFound: true}, syscall.ECONNREFUSED} {
 		var warned atomic.Bool
-		diagnosis := &cli.Diagnosis{NeedsBrokers: true, Warn: func(text string) {
+		diagnosis := &operations.Diagnosis{NeedsBrokers: true, Warn: func(text string) {
 			if strings.Contains(text, "no address that the cluster advertises is reachable") && strings.Contains(text, "late.invalid:9092") {
 				warned.Store(true)
 			}
@@ -148,7 +149,7 @@ func TestProduceWaitsForAnAdvertisedAddressToWork(t *testing.T) {
 			}
 			return new(net.Dialer).DialContext(ctx, network, address)
 		}
-		target := diagnosis.Watch(cli.Target{Bootstrap: []string{address}, Options: []kgo.Opt{kgo.Dialer(dial)}})
+		target := diagnosis.Watch(operations.Target{Bootstrap: []string{address}, Options: []kgo.Opt{kgo.Dialer(dial)}})
 		summary, err := cli.Produce(t.Context(), target, cli.NewProduceOptions("orders"), strings.NewReader("a\n"))
 		if err != nil || summary.Records != 1 {
 			t.Errorf("%v: %+v, %v", cause, summary, err)

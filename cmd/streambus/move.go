@@ -8,24 +8,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // moves adds the flags of commands that move replicas. The result reports to standard error.
-func (a *app) moves(c *cobra.Command, o *cli.MoveOptions) {
+func (a *app) moves(c *cobra.Command, o *operations.MoveOptions) {
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would move")
 	a.movePace(c, o)
 }
 
 // movePace adds the flags that limit how fast replicas are copied.
-func (a *app) movePace(c *cobra.Command, o *cli.MoveOptions) {
-	c.Flags().IntVar(&o.Concurrent, "concurrent", cli.DefaultMoves, "maximum concurrent partition reassignments")
+func (a *app) movePace(c *cobra.Command, o *operations.MoveOptions) {
+	c.Flags().IntVar(&o.Concurrent, "concurrent", operations.DefaultMoves, "maximum concurrent partition reassignments")
 	c.Flags().Int64Var(&o.Rate, "bytes-per-second", 0, "average copy rate, enforced by delaying the next partition (0: no limit)")
-	o.Progress = func(totalBytes int64) cli.ProgressReporter { return a.progress("B", totalBytes) }
+	o.Progress = func(totalBytes int64) operations.ProgressReporter { return a.progress("B", totalBytes) }
 	o.Say = a.say
 }
 
 func newPartitionMove(a *app) *cobra.Command {
-	var o cli.MovePartitionsOptions
+	var o operations.MovePartitionsOptions
 	c := &cobra.Command{
 		Use:   "move TOPIC[:PARTITIONS]...",
 		Short: "Reassign partitions to other nodes",
@@ -45,10 +46,10 @@ replicas.`,
 	a.moves(c, &o.MoveOptions)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
-		if o.Partitions, err = cli.ParseSelections(args); err != nil {
+		if o.Partitions, err = operations.ParseSelections(args); err != nil {
 			return nil, err
 		}
-		list, err := cli.MovePartitions(ctx, a.target(), o)
+		list, err := operations.MovePartitions(ctx, a.target(), o)
 		if list == nil && err != nil {
 			return nil, err
 		}
@@ -57,7 +58,7 @@ replicas.`,
 }
 
 func newClusterDrain(a *app) *cobra.Command {
-	var o cli.DrainOptions
+	var o operations.DrainOptions
 	c := &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all replicas off a node, to decommission it",
@@ -79,7 +80,7 @@ run it again to resume.`,
 		if o.Node, err = nodeID(args[0]); err != nil {
 			return nil, err
 		}
-		drained, err := cli.Drain(ctx, a.target(), o)
+		drained, err := operations.Drain(ctx, a.target(), o)
 		if drained == nil {
 			return nil, err
 		}
@@ -104,7 +105,7 @@ func newClusterUndrain(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		undrained, err := cli.Undrain(ctx, a.target(), node)
+		undrained, err := operations.Undrain(ctx, a.target(), node)
 		if undrained == nil {
 			return nil, err
 		}
@@ -113,7 +114,7 @@ func newClusterUndrain(a *app) *cobra.Command {
 }
 
 func newClusterBalance(a *app) *cobra.Command {
-	var o cli.MoveOptions
+	var o operations.MoveOptions
 	c := &cobra.Command{
 		Use:   "balance",
 		Short: "Balance replicas and leaders across nodes",
@@ -132,7 +133,7 @@ func newClusterBalance(a *app) *cobra.Command {
 	}
 	a.moves(c, &o)
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		list, err := cli.Balance(ctx, a.target(), o)
+		list, err := operations.Balance(ctx, a.target(), o)
 		if list == nil && err != nil {
 			return nil, err
 		}
@@ -144,7 +145,7 @@ func newClusterBalance(a *app) *cobra.Command {
 func nodeID(text string) (int32, error) {
 	id, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || id < 0 {
-		return 0, &cli.UsageError{Err: fmt.Errorf("%q is not a node id", text)}
+		return 0, &operations.UsageError{Err: fmt.Errorf("%q is not a node id", text)}
 	}
 	return int32(id), nil
 }

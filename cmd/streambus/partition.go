@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newPartition(a *app) *cobra.Command {
@@ -35,11 +36,11 @@ func newPartitionList(a *app) *cobra.Command {
 		ValidArgsFunction: a.topicNames(true),
 	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		selections, err := cli.ParseSelections(args)
+		selections, err := operations.ParseSelections(args)
 		if err != nil {
 			return nil, err
 		}
-		list, err := cli.DescribePartitions(ctx, a.target(), selections)
+		list, err := operations.DescribePartitions(ctx, a.target(), selections)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -63,11 +64,11 @@ relative to the replica's own high watermark.`,
 		ValidArgsFunction: a.topicNames(true),
 	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		selections, err := cli.ParseSelections(args)
+		selections, err := operations.ParseSelections(args)
 		if err != nil {
 			return nil, err
 		}
-		list, err := cli.DescribePartitions(ctx, a.target(), selections)
+		list, err := operations.DescribePartitions(ctx, a.target(), selections)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -76,7 +77,7 @@ relative to the replica's own high watermark.`,
 }
 
 func newPartitionElect(a *app) *cobra.Command {
-	var o cli.ElectLeadersOptions
+	var o operations.ElectLeadersOptions
 	c := &cobra.Command{
 		Use:   "elect TOPIC[:PARTITIONS]...",
 		Short: "Elect partition leaders",
@@ -96,18 +97,18 @@ unclean election omits the partitions that need none.`,
 		Args:              takes(0, -1),
 		ValidArgsFunction: a.topicNames(true),
 	}
-	choice(c, &o.Type, "type", "", cli.ElectionTypes[0], "election type", cli.ElectionTypes)
+	choice(c, &o.Type, "type", "", operations.ElectionTypes[0], "election type", operations.ElectionTypes)
 	c.Flags().BoolVar(&o.All, "all", false, "all partitions in the cluster")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would change")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
-		if o.Partitions, err = cli.ParseSelections(args); err != nil {
+		if o.Partitions, err = operations.ParseSelections(args); err != nil {
 			return nil, err
 		}
 		if o.Type == "unclean" {
 			a.say("warning: if no in-sync replica is online, an unclean election permanently loses the records that the new leader lacks")
 		}
-		list, err := cli.ElectLeaders(ctx, a.target(), o)
+		list, err := operations.ElectLeaders(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -120,15 +121,15 @@ unclean election omits the partitions that need none.`,
 
 // offlineElections is the result of an unclean election of all partitions. Its table has only those that needed one, so that the few
 // that lose records are not hidden among all others. JSON and YAML list every partition.
-type offlineElections cli.Elections
+type offlineElections operations.Elections
 
 // WriteTable prints one line for each partition that had no leader.
 func (l offlineElections) WriteTable(w io.Writer) error {
-	return cli.WriteElections(w, slices.DeleteFunc(slices.Clone(cli.Elections(l)), func(e cli.Election) bool { return e.Result == "not needed" }))
+	return cli.WriteElections(w, slices.DeleteFunc(slices.Clone(operations.Elections(l)), func(e operations.Election) bool { return e.Result == "not needed" }))
 }
 
 func newPartitionLosses(a *app) *cobra.Command {
-	var o cli.PossibleLossesOptions
+	var o operations.PossibleLossesOptions
 	c := &cobra.Command{
 		Use:   "losses [TOPIC[:PARTITIONS]...]",
 		Short: "List or dismiss the elections that may have lost records",
@@ -150,11 +151,11 @@ with nothing to truncate. --dismiss removes the listed entries, and so ends that
 	c.Flags().BoolVar(&o.Dismiss, "dismiss", false, "remove the entries")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
-		o.Partitions, err = cli.ParseSelections(args)
+		o.Partitions, err = operations.ParseSelections(args)
 		if err != nil {
 			return nil, err
 		}
-		list, err := cli.ListPossibleLosses(ctx, a.target(), o)
+		list, err := operations.ListPossibleLosses(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -172,11 +173,11 @@ func newPartitionProducers(a *app) *cobra.Command {
 		ValidArgsFunction: a.topicNames(true),
 	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		selections, err := cli.ParseSelections(args)
+		selections, err := operations.ParseSelections(args)
 		if err != nil {
 			return nil, err
 		}
-		list, err := cli.ListProducers(ctx, a.target(), selections)
+		list, err := operations.ListProducers(ctx, a.target(), selections)
 		if list == nil {
 			return nil, err
 		}

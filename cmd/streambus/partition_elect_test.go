@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func TestUncleanElectionOfAllListsOnlyOfflinePartitions(t *testing.T) {
@@ -17,7 +17,7 @@ func TestUncleanElectionOfAllListsOnlyOfflinePartitions(t *testing.T) {
 		t.Errorf("the JSON lacks a partition:\n%s", out)
 	}
 	var table strings.Builder
-	list := offlineElections{cli.Election{Topic: "offline", Leader: -1, Next: 2, Result: "elected"}}
+	list := offlineElections{operations.Election{Topic: "offline", Leader: -1, Next: 2, Result: "elected"}}
 	if err := list.WriteTable(&table); err != nil || !strings.Contains(table.String(), "offline") {
 		t.Errorf("the table lacks an elected partition: %v\n%s", err, &table)
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // passwordSource adds a flag for the file with a new password. The result returns the password: from that file, else from the terminal,
@@ -46,7 +47,7 @@ func (n *connection) readStdinPassword(c *cobra.Command, streams *stdio) (err er
 // consumedInput replaces standard input after the password, so that a command that needs it fails instead of seeing empty input.
 type consumedInput struct{}
 
-var errInputConsumed = &cli.UsageError{Err: errors.New("this command reads standard input, so --sasl-password-file cannot be -: name a file, or set STREAMBUS_SASL_PASSWORD")}
+var errInputConsumed = &operations.UsageError{Err: errors.New("this command reads standard input, so --sasl-password-file cannot be -: name a file, or set STREAMBUS_SASL_PASSWORD")}
 
 func (consumedInput) Read([]byte) (int, error) { return 0, errInputConsumed }
 
@@ -59,13 +60,13 @@ func (s stdio) readPassword(ctx context.Context, file string) (string, error) {
 	var err error
 	switch in, _ := s.in.(*os.File); {
 	case file != "" && file != "-":
-		text, err = cli.ReadTextFile(file)
+		text, err = operations.ReadTextFile(file)
 	case in != nil && cli.IsTerminal(in):
 		return s.askPassword(ctx, in)
 	default:
 		limited := &io.LimitedReader{R: s.in, N: maxPasswordBytes + 1}
-		if text, err = cli.ReadText(limited); limited.N == 0 {
-			err = fmt.Errorf("standard input exceeds %s", cli.FormatBytes(maxPasswordBytes))
+		if text, err = operations.ReadText(limited); limited.N == 0 {
+			err = fmt.Errorf("standard input exceeds %s", operations.FormatBytes(maxPasswordBytes))
 		}
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/textfile"
 )
 
@@ -53,9 +54,9 @@ The command stops at the first record that does not match.`,
 	f.StringArrayVarP(&o.Headers, "header", "H", nil, "header to add to every record, name=value; repeatable")
 	f.BoolVarP(&o.EmptyAsNull, "null", "Z", false, "send empty keys and values as null (a null value is a tombstone in a compacted topic)")
 	f.Int32VarP(&o.Partition, "partition", "p", -1, "target partition; -1: use the partitioner")
-	choice(c, &o.Partitioner, "partitioner", "", o.Partitioner, "partitioning strategy", cli.Partitioners)
-	choice(c, &o.Compression, "compression", "z", o.Compression, "compression codec", cli.Compressions)
-	choice(c, &o.Acks, "acks", "", o.Acks, "required acknowledgements", cli.AcksValues)
+	choice(c, &o.Partitioner, "partitioner", "", o.Partitioner, "partitioning strategy", operations.Partitioners)
+	choice(c, &o.Compression, "compression", "z", o.Compression, "compression codec", operations.Compressions)
+	choice(c, &o.Acks, "acks", "", o.Acks, "required acknowledgements", operations.AcksValues)
 	f.BoolVar(&o.Idempotence, "idempotence", true, "enable the idempotent producer; off unless --acks is all")
 	f.DurationVar(&o.Linger, "linger", o.Linger, "how long to wait for a batch to fill (linger.ms)")
 	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "size of a full batch in bytes; a larger record is sent alone, up to the topic's max.message.bytes")
@@ -84,7 +85,7 @@ The command stops at the first record that does not match.`,
 		var outputErr error
 		if report {
 			enc := json.NewEncoder(a.out)
-			o.PerRecord = func(r cli.ProducedRecord) { outputErr = cmp.Or(outputErr, enc.Encode(r)) }
+			o.PerRecord = func(r operations.ProducedRecord) { outputErr = cmp.Or(outputErr, enc.Encode(r)) }
 		}
 		if o.Serialize, err = serializer(c.Context(), a.target()); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/security/mskiam"
 )
 
@@ -107,7 +108,7 @@ path is stored.`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
+	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{operations.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	_ = c.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 	c.Flags().BoolVar(&replace, "replace", false, "replace an existing profile")
 	a.clientSettings(c)
@@ -140,7 +141,7 @@ func anywhere(names ...*string) error {
 }
 
 // keepPassword stores a password in the profile that it reads from standard input.
-func (a *app) keepPassword(c *cobra.Command, s *cli.SASL) error {
+func (a *app) keepPassword(c *cobra.Command, s *operations.SASL) error {
 	if s.PasswordFile == "-" {
 		password, err := a.readPassword(c.Context(), "-")
 		if err != nil {
@@ -152,7 +153,7 @@ func (a *app) keepPassword(c *cobra.Command, s *cli.SASL) error {
 			return usage(c, errors.New("no password on standard input"))
 		}
 	}
-	if s.User == "" && *s != (cli.SASL{}) && !s.UsesKerberos() && !mskiam.Is(s.Mechanism) && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
+	if s.User == "" && *s != (operations.SASL{}) && !s.UsesKerberos() && !mskiam.Is(s.Mechanism) && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
 		return usage(c, errors.New("SASL authentication requires --sasl-user"))
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newQuota(a *app) *cobra.Command {
@@ -30,7 +31,7 @@ The most specific quota takes precedence. The quota types are:
 }
 
 // quotaEntity adds the flags that say whom a quota is for.
-func (a *app) quotaEntity(c *cobra.Command, e *cli.QuotaEntity) {
+func (a *app) quotaEntity(c *cobra.Command, e *operations.QuotaEntity) {
 	f := c.Flags()
 	f.StringVar(&e.User, "user", "", "user name")
 	f.BoolVar(&e.DefaultUser, "user-defaults", false, "the default quota for users")
@@ -42,7 +43,7 @@ func (a *app) quotaEntity(c *cobra.Command, e *cli.QuotaEntity) {
 }
 
 func newQuotaList(a *app) *cobra.Command {
-	var e cli.QuotaEntity
+	var e operations.QuotaEntity
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List quotas",
@@ -53,7 +54,7 @@ func newQuotaList(a *app) *cobra.Command {
 	}
 	a.quotaEntity(c, &e)
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		list, err := cli.ListQuotas(ctx, a.target(), e)
+		list, err := operations.ListQuotas(ctx, a.target(), e)
 		if err != nil {
 			return nil, err
 		}
@@ -62,15 +63,15 @@ func newQuotaList(a *app) *cobra.Command {
 }
 
 // alterQuotas completes a command that changes quotas.
-func (a *app) alterQuotas(c *cobra.Command, options func(args []string) cli.AlterQuotasOptions) *cobra.Command {
-	var e cli.QuotaEntity
+func (a *app) alterQuotas(c *cobra.Command, options func(args []string) operations.AlterQuotasOptions) *cobra.Command {
+	var e operations.QuotaEntity
 	var dryRun bool
 	a.quotaEntity(c, &e)
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "validate the request without applying it")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o := options(args)
 		o.Entity, o.DryRun = e, dryRun
-		altered, err := cli.AlterQuotas(ctx, a.target(), o)
+		altered, err := operations.AlterQuotas(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -88,13 +89,15 @@ func newQuotaSet(a *app) *cobra.Command {
   streambus quota set --ip 10.1.2.3 connection_creation_rate=10`,
 		Args: takes(1, -1),
 		ValidArgsFunction: func(_ *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-			names := make([]string, len(cli.QuotaNames))
-			for i, name := range cli.QuotaNames {
+			names := make([]string, len(operations.QuotaNames))
+			for i, name := range operations.QuotaNames {
 				names[i] = name + "="
 			}
 			return cli.Complete(names, prefix), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		},
-	}, func(args []string) cli.AlterQuotasOptions { return cli.AlterQuotasOptions{Set: args, Force: force} })
+	}, func(args []string) operations.AlterQuotasOptions {
+		return operations.AlterQuotasOptions{Set: args, Force: force}
+	})
 	c.Flags().BoolVar(&force, "force", false, "accept a name that seems to match nothing")
 	return c
 }
@@ -107,9 +110,9 @@ func newQuotaRemove(a *app) *cobra.Command {
   streambus quota remove --client etl`,
 		Args: takes(0, -1),
 		ValidArgsFunction: func(_ *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-			return cli.Complete(cli.QuotaNames, prefix), cobra.ShellCompDirectiveNoFileComp
+			return cli.Complete(operations.QuotaNames, prefix), cobra.ShellCompDirectiveNoFileComp
 		},
-	}, func(args []string) cli.AlterQuotasOptions {
-		return cli.AlterQuotasOptions{Remove: args, All: len(args) == 0}
+	}, func(args []string) operations.AlterQuotasOptions {
+		return operations.AlterQuotasOptions{Remove: args, All: len(args) == 0}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // Exit codes of every command.
@@ -35,7 +36,7 @@ type app struct {
 	bootstrap  []string
 	timeout    time.Duration
 	connection connection
-	diagnosis  *cli.Diagnosis // of the command that runs; nil before
+	diagnosis  *operations.Diagnosis // of the command that runs; nil before
 	job        finiteJob
 	signals    chan os.Signal // of serve
 
@@ -74,7 +75,7 @@ func (a *app) exitCode(err error) int {
 			fmt.Fprintln(a.err, "streambus: "+a.diagnosis.Explain(e))
 		}
 	}
-	var usage *cli.UsageError
+	var usage *operations.UsageError
 	if errors.As(err, &usage) {
 		return exitUsage
 	}
@@ -82,7 +83,7 @@ func (a *app) exitCode(err error) int {
 }
 
 // say prints a line about the work on standard error, where it does not mix with the result.
-func (a *app) say(text string) { fmt.Fprintln(a.err, "streambus: "+cli.EscapeControl(text)) }
+func (a *app) say(text string) { fmt.Fprintln(a.err, "streambus: "+operations.EscapeControl(text)) }
 
 // unjoin returns the errors that errors.Join has joined.
 func unjoin(err error) []error {
@@ -159,7 +160,7 @@ func addSection(root *cobra.Command, id, title string, commands ...*cobra.Comman
 
 // usage makes err a usage error that names the command for help.
 func usage(c *cobra.Command, err error) error {
-	return &cli.UsageError{Err: fmt.Errorf("%w (see %s --help)", err, c.CommandPath())}
+	return &operations.UsageError{Err: fmt.Errorf("%w (see %s --help)", err, c.CommandPath())}
 }
 
 // group completes a command that only has subcommands. For an unknown subcommand, cobra would print the help and succeed.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
 	"github.com/streambus/streambus/internal/schema/client"
 )
@@ -49,7 +50,7 @@ Confluent's REST API. To encode and decode records, see produce --value-subject 
 type registryAction func(ctx context.Context, registry *client.Client, args []string) (cli.Printable, error)
 
 // connected adds the registry's flags to c and returns a function that runs the action against that registry.
-func (action registryAction) connected(c *cobra.Command, cluster func() cli.Target) func(context.Context, []string) (cli.Printable, error) {
+func (action registryAction) connected(c *cobra.Command, cluster func() operations.Target) func(context.Context, []string) (cli.Printable, error) {
 	flags := addRegistryFlags(c)
 	if !strings.HasSuffix(c.Use, "FILE") {
 		c.ValidArgsFunction = cobra.NoFileCompletions

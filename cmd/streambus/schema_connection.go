@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/schema/client"
 )
 
@@ -24,7 +24,7 @@ const defaultRegistryPort = "8081"
 type registryFlags struct {
 	name                               string // of the URL's flag, and the prefix of the others
 	url, user, passwordFile, tokenFile string
-	tls                                cli.TLS
+	tls                                operations.TLS
 	prefixedBytes                      string // see addRecordRegistryFlags
 }
 
@@ -55,18 +55,18 @@ func (r *registryFlags) given() bool { return *r != registryFlags{name: r.name} 
 func (r *registryFlags) explicitURL() string { return cmp.Or(r.url, os.Getenv(r.variable(""))) }
 
 // address returns the URL and its TLS settings. The default URL is on a broker, so it uses TLS if the cluster does.
-func (r *registryFlags) address(cluster cli.Target) (string, cli.TLS) {
+func (r *registryFlags) address(cluster operations.Target) (string, operations.TLS) {
 	if address := r.explicitURL(); address != "" || len(cluster.Bootstrap) == 0 {
 		return address, r.tls
 	}
 	host := net.JoinHostPort((&url.URL{Host: cluster.Bootstrap[0]}).Hostname(), defaultRegistryPort)
-	if settings := cmp.Or(r.tls, cluster.TLS); settings != (cli.TLS{}) || cluster.TLSForHost != nil {
+	if settings := cmp.Or(r.tls, cluster.TLS); settings != (operations.TLS{}) || cluster.TLSForHost != nil {
 		return "https://" + host, settings
 	}
-	return "http://" + host, cli.TLS{}
+	return "http://" + host, operations.TLS{}
 }
 
-func (r *registryFlags) connect(c *cobra.Command, cluster cli.Target) (*client.Client, error) {
+func (r *registryFlags) connect(c *cobra.Command, cluster operations.Target) (*client.Client, error) {
 	onBroker := r.explicitURL() == "" && len(cluster.Bootstrap) > 0
 	if onBroker {
 		var err error
@@ -80,7 +80,7 @@ func (r *registryFlags) connect(c *cobra.Command, cluster cli.Target) (*client.C
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.ContainsAny(address, "?#"),
 		r.url == "" && c.Flags().Changed(r.name):
 		return nil, usage(c, fmt.Errorf("--%s needs a URL such as http://localhost:8081", r.name))
-	case u.Scheme == "http" && settings != cli.TLS{}:
+	case u.Scheme == "http" && settings != operations.TLS{}:
 		return nil, usage(c, fmt.Errorf("--%s-tls-* needs an https URL", r.name))
 	}
 	config, err := settings.Config()
@@ -133,7 +133,7 @@ func (r *registryFlags) readCredentials(c *cobra.Command, to *client.Client) (er
 }
 
 func readRegistrySecret(file string) (string, error) {
-	text, err := cli.ReadTextFile(file)
+	text, err := operations.ReadTextFile(file)
 	secret := strings.TrimRight(string(text), "\r\n")
 	if err == nil && secret == "" {
 		err = fmt.Errorf("%s is empty", file)

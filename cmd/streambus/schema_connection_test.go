@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func TestDefaultRegistryIsReportedAsOff(t *testing.T) {
@@ -17,7 +17,7 @@ func TestDefaultRegistryIsReportedAsOff(t *testing.T) {
 	for _, explicit := range []string{"", closed.URL} {
 		t.Setenv("STREAMBUS_REGISTRY", explicit)
 		c := &cobra.Command{}
-		registry, err := addRegistryFlags(c).connect(c, cli.Target{Bootstrap: []string{unusedAddress}})
+		registry, err := addRegistryFlags(c).connect(c, operations.Target{Bootstrap: []string{unusedAddress}})
 		if err != nil {
 			t.Fatal(err)
 		}

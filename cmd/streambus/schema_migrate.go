@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
 	"github.com/streambus/streambus/internal/schema/client"
 )
@@ -26,7 +27,7 @@ and after a failed one, and rejects other new schemas. Run the command again to 
 	from := addNamedRegistryFlags(c, "from", "URL of the source registry")
 	dryRun := c.Flags().Bool("dry-run", false, "look for conflicts and invalid schemas, and count the changes without making them")
 	return c, func(ctx context.Context, to *client.Client, _ []string) (cli.Printable, error) {
-		source, err := from.connect(c, cli.Target{Timeout: to.HTTP.Timeout})
+		source, err := from.connect(c, operations.Target{Timeout: to.HTTP.Timeout})
 		if err != nil {
 			return nil, err
 		}

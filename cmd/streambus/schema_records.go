@@ -10,13 +10,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
 	"github.com/streambus/streambus/internal/schema/client"
 )
 
 // recordConverter evaluates the schema flags of produce or consume. It returns a nil function if there are none.
-type recordConverter func(context.Context, cli.Target) (func(*kgo.Record) error, error)
+type recordConverter func(context.Context, operations.Target) (func(*kgo.Record) error, error)
 
 // parseParts parses the value of a flag that selects the key, the value or both.
 func parseParts(c *cobra.Command, flag, text string) ([]client.Part, error) {
@@ -65,7 +65,7 @@ func addSerializerFlags(c *cobra.Command) recordConverter {
 		f.Var((*schemaVersion)(&e.Version), part+"-version", "version of --"+part+"-subject")
 		f.StringVar(&e.Message, part+"-message", "", "Protobuf message of --"+part+"-subject; the first if empty")
 	}
-	return func(ctx context.Context, cluster cli.Target) (func(*kgo.Record) error, error) {
+	return func(ctx context.Context, cluster operations.Target) (func(*kgo.Record) error, error) {
 		var used []schemacli.Encoding
 		for _, e := range all {
 			if part := string(e.Part); e.Subject != "" {
@@ -93,7 +93,7 @@ func addSerializerFlags(c *cobra.Command) recordConverter {
 func addDeserializerFlags(c *cobra.Command, flags *registryFlags) recordConverter {
 	var decode string
 	choice(c, &decode, "decode", "", "", "parts to decode to JSON with their registered schemas", partChoices)
-	return func(ctx context.Context, cluster cli.Target) (func(*kgo.Record) error, error) {
+	return func(ctx context.Context, cluster operations.Target) (func(*kgo.Record) error, error) {
 		if !c.Flags().Changed("decode") {
 			if flags.given() && !c.Flags().Changed("filter") {
 				return nil, usage(c, errors.New("--registry and --prefixed-bytes require --decode or --filter"))

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
 	"github.com/streambus/streambus/internal/schema/client"
 	"github.com/streambus/streambus/internal/schema/formats"
@@ -73,7 +74,7 @@ func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schem
 	}
 	defer done()
 	limited := &io.LimitedReader{R: in, N: maxSchemaFile + 1}
-	text, err := cli.ReadText(limited)
+	text, err := operations.ReadText(limited)
 	switch {
 	case limited.N == 0:
 		return nil, fmt.Errorf("%s is larger than %d MiB", file, maxSchemaFile>>20)

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 )
 
@@ -224,9 +224,9 @@ func TestSchemaCommandsAuthenticateAndReadAllPages(t *testing.T) {
 
 func TestSchemaRegistryDefaultsToTheBootstrapHost(t *testing.T) {
 	t.Setenv("STREAMBUS_REGISTRY", "")
-	for want, cluster := range map[string]cli.Target{
+	for want, cluster := range map[string]operations.Target{
 		"http://[::1]:8081":      {Bootstrap: []string{"[::1]:9092"}},
-		"https://localhost:8081": {Bootstrap: []string{"localhost"}, TLS: cli.TLS{Enabled: true}},
+		"https://localhost:8081": {Bootstrap: []string{"localhost"}, TLS: operations.TLS{Enabled: true}},
 	} {
 		if got, _ := (&registryFlags{name: "registry"}).address(cluster); got != want {
 			t.Errorf("got %s, want %s", got, want)

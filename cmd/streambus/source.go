@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/text/textfile"
 )
@@ -118,7 +118,7 @@ func (s *sourceFlags) interpret(c *cobra.Command, sources config.Sources) (*conf
 	var translated []config.Warning
 	if s.translate != nil {
 		if sources, translated, err = s.translate(sources); err != nil {
-			return nil, nil, &cli.UsageError{Err: err}
+			return nil, nil, &operations.UsageError{Err: err}
 		}
 	}
 	if err := advertise(&sources); err != nil {
@@ -126,7 +126,7 @@ func (s *sourceFlags) interpret(c *cobra.Command, sources config.Sources) (*conf
 	}
 	cfg, warnings, err := config.Load(sources)
 	if err != nil {
-		return nil, warnings, &cli.UsageError{Err: err}
+		return nil, warnings, &operations.UsageError{Err: err}
 	}
 	return cfg, append(translated, warnings...), nil
 }

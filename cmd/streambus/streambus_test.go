@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -389,7 +390,7 @@ func TestWhatServesOrMeasuresRunsLong(t *testing.T) {
 
 func TestJoinedErrorsAreALineEach(t *testing.T) {
 	var w bytes.Buffer
-	err := errors.Join(errors.New("a"), errors.Join(errSilent, &cli.UsageError{Err: errors.New("b")}))
+	err := errors.Join(errors.New("a"), errors.Join(errSilent, &operations.UsageError{Err: errors.New("b")}))
 	if code := (&app{stdio: stdio{err: &w}}).exitCode(err); code != exitUsage || w.String() != "streambus: a\nstreambus: b\n" {
 		t.Errorf("%d %q", code, w.String())
 	}

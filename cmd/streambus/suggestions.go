@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // maxSuggestions limits the names in "did you mean".
@@ -38,7 +38,7 @@ func explainFlagError(c *cobra.Command, err error) error {
 	}
 	top, _, _ := strings.Cut(commandName(c), " ")
 	if tool := matchingTools[top]; tool != "" {
-		return &cli.UsageError{Err: fmt.Errorf("%w (see %s --help; for Kafka's own flags, run streambus %s)", err, c.CommandPath(), tool)}
+		return &operations.UsageError{Err: fmt.Errorf("%w (see %s --help; for Kafka's own flags, run streambus %s)", err, c.CommandPath(), tool)}
 	}
 	return usage(c, err)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newToken(a *app) *cobra.Command {
@@ -27,7 +28,7 @@ tokenauth="true" in sasl.jaas.config for Java clients, or pass --sasl-token to s
 }
 
 // tokenAnswer completes a command that prints tokens.
-func (a *app) tokenAnswer(c *cobra.Command, ask func(context.Context, []string) (cli.DelegationTokens, error)) *cobra.Command {
+func (a *app) tokenAnswer(c *cobra.Command, ask func(context.Context, []string) (operations.DelegationTokens, error)) *cobra.Command {
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		list, err := ask(ctx, args)
 		if err != nil {
@@ -38,7 +39,7 @@ func (a *app) tokenAnswer(c *cobra.Command, ask func(context.Context, []string) 
 }
 
 func newTokenCreate(a *app) *cobra.Command {
-	var o cli.CreateTokenOptions
+	var o operations.CreateTokenOptions
 	c := &cobra.Command{
 		Use:   "create",
 		Short: "Create a delegation token and print it with its HMAC",
@@ -51,13 +52,13 @@ func newTokenCreate(a *app) *cobra.Command {
 	f.StringVar(&o.Owner, "owner", "", "token owner; the caller by default (Kafka 3.3 and later)")
 	f.StringSliceVar(&o.Renewers, "renewer", nil, "principals that may renew or expire the token, besides the owner")
 	f.DurationVar(&o.MaxLifetime, "max-lifetime", 0, "maximum lifetime; 0: the broker's delegation.token.max.lifetime.ms")
-	return a.tokenAnswer(c, func(ctx context.Context, _ []string) (cli.DelegationTokens, error) {
-		return cli.CreateToken(ctx, a.target(), o)
+	return a.tokenAnswer(c, func(ctx context.Context, _ []string) (operations.DelegationTokens, error) {
+		return operations.CreateToken(ctx, a.target(), o)
 	})
 }
 
 func newTokenList(a *app) *cobra.Command {
-	var o cli.ListTokensOptions
+	var o operations.ListTokensOptions
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List the delegation tokens that the user may see",
@@ -68,8 +69,8 @@ func newTokenList(a *app) *cobra.Command {
 	}
 	c.Flags().StringSliceVar(&o.Owners, "owner", nil, "only tokens that these principals own or may renew")
 	c.Flags().BoolVar(&o.Secret, "hmac", false, "include the HMACs")
-	return a.tokenAnswer(c, func(ctx context.Context, _ []string) (cli.DelegationTokens, error) {
-		return cli.ListTokens(ctx, a.target(), o)
+	return a.tokenAnswer(c, func(ctx context.Context, _ []string) (operations.DelegationTokens, error) {
+		return operations.ListTokens(ctx, a.target(), o)
 	})
 }
 
@@ -84,8 +85,8 @@ func newTokenRenew(a *app) *cobra.Command {
 		ValidArgsFunction: a.tokens(),
 	}
 	c.Flags().DurationVar(&period, "for", 0, "renewal period from now; 0: the broker's delegation.token.expiry.time.ms")
-	return a.tokenAnswer(c, func(ctx context.Context, args []string) (cli.DelegationTokens, error) {
-		return cli.RenewToken(ctx, a.target(), args[0], period)
+	return a.tokenAnswer(c, func(ctx context.Context, args []string) (operations.DelegationTokens, error) {
+		return operations.RenewToken(ctx, a.target(), args[0], period)
 	})
 }
 
@@ -100,15 +101,15 @@ func newTokenExpire(a *app) *cobra.Command {
 		ValidArgsFunction: a.tokens(),
 	}
 	c.Flags().DurationVar(&period, "in", 0, "time until the token expires")
-	return a.tokenAnswer(c, func(ctx context.Context, args []string) (cli.DelegationTokens, error) {
-		return cli.ExpireToken(ctx, a.target(), args[0], period)
+	return a.tokenAnswer(c, func(ctx context.Context, args []string) (operations.DelegationTokens, error) {
+		return operations.ExpireToken(ctx, a.target(), args[0], period)
 	})
 }
 
 // tokens completes ids of delegation tokens.
 func (a *app) tokens() completion {
-	return a.complete(false, func(ctx context.Context, t cli.Target) ([]string, error) {
-		list, err := cli.ListTokens(ctx, t, cli.ListTokensOptions{})
+	return a.complete(false, func(ctx context.Context, t operations.Target) ([]string, error) {
+		list, err := operations.ListTokens(ctx, t, operations.ListTokensOptions{})
 		ids := make([]string, len(list))
 		for i, d := range list {
 			ids[i] = d.ID

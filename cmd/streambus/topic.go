@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newTopic(a *app) *cobra.Command {
@@ -25,7 +26,7 @@ func newTopic(a *app) *cobra.Command {
 }
 
 func newTopicCreate(a *app) *cobra.Command {
-	var o cli.CreateTopicOptions
+	var o operations.CreateTopicOptions
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a topic",
@@ -44,7 +45,7 @@ func newTopicCreate(a *app) *cobra.Command {
 	f.BoolVar(&o.DryRun, "dry-run", false, "validate the request without creating the topic")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Name = args[0]
-		created, err := cli.CreateTopic(ctx, a.target(), o)
+		created, err := operations.CreateTopic(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +57,7 @@ func newTopicCreate(a *app) *cobra.Command {
 }
 
 func newTopicList(a *app) *cobra.Command {
-	var o cli.ListTopicsOptions
+	var o operations.ListTopicsOptions
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List topics",
@@ -70,7 +71,7 @@ func newTopicList(a *app) *cobra.Command {
 	c.Flags().StringVar(&o.Pattern, "topic", "", "only topics whose whole name matches this regular expression")
 	_ = c.RegisterFlagCompletionFunc("topic", a.topicNames(true))
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		list, err := cli.ListTopics(ctx, a.target(), o)
+		list, err := operations.ListTopics(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -79,7 +80,7 @@ func newTopicList(a *app) *cobra.Command {
 }
 
 func newTopicDescribe(a *app) *cobra.Command {
-	var f cli.TopicFilter
+	var f operations.TopicFilter
 	c := &cobra.Command{
 		Use:   "describe [NAME]...",
 		Short: "Show partitions, leaders, replicas and offsets of topics",
@@ -93,7 +94,7 @@ func newTopicDescribe(a *app) *cobra.Command {
 	c.Flags().BoolVar(&f.Unavailable, "unavailable-partitions", false, "only partitions without a leader")
 	c.Flags().BoolVar(&f.WithOverrides, "topics-with-overrides", false, "only topics with configuration overrides")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		list, err := cli.DescribeTopics(ctx, a.target(), args)
+		list, err := operations.DescribeTopics(ctx, a.target(), args)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -112,7 +113,7 @@ func newTopicDescribe(a *app) *cobra.Command {
 }
 
 func newTopicDelete(a *app) *cobra.Command {
-	var o cli.DeleteTopicsOptions
+	var o operations.DeleteTopicsOptions
 	c := &cobra.Command{
 		Use:   "delete NAME...",
 		Short: "Delete topics and their records",
@@ -124,7 +125,7 @@ func newTopicDelete(a *app) *cobra.Command {
 	c.Flags().BoolVar(&o.IfExists, "if-exists", false, "ignore topics that do not exist")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Names = args
-		deleted, err := cli.DeleteTopics(ctx, a.target(), o)
+		deleted, err := operations.DeleteTopics(ctx, a.target(), o)
 		if deleted == nil {
 			return nil, err
 		}

@@ -8,10 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newTopicAlter(a *app) *cobra.Command {
-	var o cli.AlterTopicAndReplicasOptions
+	var o operations.AlterTopicAndReplicasOptions
 	c := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change a topic's partition count, replication factor or properties",
@@ -39,7 +40,7 @@ If the command is interrupted, run it again. Property and partition count change
 		if f.Changed("replication-factor") && o.ReplicationFactor < 1 {
 			return nil, usage(c, errors.New("--replication-factor must be at least 1"))
 		}
-		altered, err := cli.AlterTopicAndReplicas(ctx, a.target(), o)
+		altered, err := operations.AlterTopicAndReplicas(ctx, a.target(), o)
 		if altered == nil {
 			return nil, err
 		}
@@ -48,7 +49,7 @@ If the command is interrupted, run it again. Property and partition count change
 }
 
 func newTopicDeleteRecords(a *app) *cobra.Command {
-	var o cli.DeleteRecordsOptions
+	var o operations.DeleteRecordsOptions
 	var offsets []string
 	var before string
 	c := &cobra.Command{
@@ -67,15 +68,15 @@ func newTopicDeleteRecords(a *app) *cobra.Command {
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
 		o.Topic = args[0]
-		if o.Offsets, err = cli.ParseDeleteOffsets(offsets); err != nil {
+		if o.Offsets, err = operations.ParseDeleteOffsets(offsets); err != nil {
 			return nil, err
 		}
 		if before != "" {
-			if o.Before, err = cli.ParseBefore(before, time.Now()); err != nil {
+			if o.Before, err = operations.ParseBefore(before, time.Now()); err != nil {
 				return nil, err
 			}
 		}
-		deleted, err := cli.DeleteRecords(ctx, a.target(), o)
+		deleted, err := operations.DeleteRecords(ctx, a.target(), o)
 		if deleted == nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newTxn(a *app) *cobra.Command {
@@ -25,7 +26,7 @@ func newTxn(a *app) *cobra.Command {
 }
 
 func newTxnList(a *app) *cobra.Command {
-	var o cli.ListTransactionsOptions
+	var o operations.ListTransactionsOptions
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List transactional ids",
@@ -35,14 +36,14 @@ func newTxnList(a *app) *cobra.Command {
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	choices(c, &o.States, "state", "only transactional ids in these states", cli.TransactionStates)
+	choices(c, &o.States, "state", "only transactional ids in these states", operations.TransactionStates)
 	f := c.Flags()
 	f.Int64SliceVar(&o.ProducerIDs, "producer-id", nil, "only transactions of these producer ids")
 	f.DurationVar(&o.LongerThan, "longer-than", 0, "only transactions running longer than this (Kafka 3.8 and later)")
 	f.StringVar(&o.Pattern, "transactional-id", "", "only ids that fully match this regular expression (Kafka 4.1 and later)")
 	_ = c.RegisterFlagCompletionFunc("transactional-id", a.transactionalIDs(true))
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
-		list, err := cli.ListTransactions(ctx, a.target(), o)
+		list, err := operations.ListTransactions(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -60,7 +61,7 @@ func newTxnDescribe(a *app) *cobra.Command {
 		ValidArgsFunction: a.transactionalIDs(true),
 	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		list, err := cli.DescribeTransactions(ctx, a.target(), args)
+		list, err := operations.DescribeTransactions(ctx, a.target(), args)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -69,7 +70,7 @@ func newTxnDescribe(a *app) *cobra.Command {
 }
 
 func newTxnFindHanging(a *app) *cobra.Command {
-	var o cli.FindHangingOptions
+	var o operations.FindHangingOptions
 	c := &cobra.Command{
 		Use:   "find-hanging [TOPIC[:PARTITIONS]]...",
 		Short: "Find hanging transactions",
@@ -89,10 +90,10 @@ Set that flag to at least the brokers' transaction.max.timeout.ms.`,
 	c.Flags().DurationVar(&o.MaxTimeout, "max-transaction-timeout", 15*time.Minute, "idle time after which an open transaction may be hanging")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
-		if o.Partitions, err = cli.ParseSelections(args); err != nil {
+		if o.Partitions, err = operations.ParseSelections(args); err != nil {
 			return nil, err
 		}
-		list, err := cli.FindHangingTransactions(ctx, a.target(), o)
+		list, err := operations.FindHangingTransactions(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -101,7 +102,7 @@ Set that flag to at least the brokers' transaction.max.timeout.ms.`,
 }
 
 func newTxnAbort(a *app) *cobra.Command {
-	var o cli.AbortTransactionOptions
+	var o operations.AbortTransactionOptions
 	c := &cobra.Command{
 		Use:   "abort TOPIC:PARTITION",
 		Short: "Abort a hanging transaction in one partition",
@@ -121,12 +122,12 @@ Take the start offset from find-hanging. Brokers before Kafka 3.0 do not report 
 	f.Int16Var(&o.ProducerEpoch, "producer-epoch", -1, "producer epoch")
 	f.Int32Var(&o.CoordinatorEpoch, "coordinator-epoch", -1, "the producer's last coordinator epoch in this partition; -1: none")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		selections, err := cli.ParseSelections(args)
+		selections, err := operations.ParseSelections(args)
 		if err != nil {
 			return nil, err
 		}
 		o.Partition = selections[0]
-		aborted, err := cli.AbortTransaction(ctx, a.target(), o)
+		aborted, err := operations.AbortTransaction(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -145,7 +146,7 @@ whose transactions otherwise stay open until transaction.timeout.ms.`,
 		ValidArgsFunction: a.transactionalIDs(true),
 	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		list, err := cli.TerminateTransactions(ctx, a.target(), args)
+		list, err := operations.TerminateTransactions(ctx, a.target(), args)
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
@@ -155,8 +156,8 @@ whose transactions otherwise stay open until transaction.timeout.ms.`,
 
 // transactionalIDs completes transactional ids.
 func (a *app) transactionalIDs(many bool) completion {
-	return a.complete(many, func(ctx context.Context, t cli.Target) ([]string, error) {
-		list, err := cli.ListTransactions(ctx, t, cli.ListTransactionsOptions{})
+	return a.complete(many, func(ctx context.Context, t operations.Target) ([]string, error) {
+		list, err := operations.ListTransactions(ctx, t, operations.ListTransactionsOptions{})
 		ids := make([]string, len(list))
 		for i, s := range list {
 			ids[i] = s.TransactionalID

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newUser(a *app) *cobra.Command {
@@ -33,12 +34,12 @@ func newUserList(a *app) *cobra.Command {
 		ValidArgsFunction: a.users(true),
 	}
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		return printCredentials(cli.ListUsers(ctx, a.target(), args))
+		return printCredentials(operations.ListUsers(ctx, a.target(), args))
 	})
 }
 
 // printCredentials returns nil in place of a list that is empty because of an error.
-func printCredentials(list cli.CredentialList, err error) (cli.Printable, error) {
+func printCredentials(list operations.CredentialList, err error) (cli.Printable, error) {
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -46,9 +47,9 @@ func printCredentials(list cli.CredentialList, err error) (cli.Printable, error)
 }
 
 // setPassword completes a command that sets a password.
-func (a *app) setPassword(c *cobra.Command, set func(context.Context, cli.Target, cli.PasswordOptions) (cli.CredentialList, error)) *cobra.Command {
-	var o cli.PasswordOptions
-	choices(c, &o.Mechanisms, "mechanism", "only for these mechanisms", cli.SCRAMMechanisms)
+func (a *app) setPassword(c *cobra.Command, set func(context.Context, operations.Target, operations.PasswordOptions) (operations.CredentialList, error)) *cobra.Command {
+	var o operations.PasswordOptions
+	choices(c, &o.Mechanisms, "mechanism", "only for these mechanisms", operations.SCRAMMechanisms)
 	c.Flags().Int32Var(&o.Iterations, "iterations", 0, "SCRAM iteration count, 4096 to 16384; 0: keep the current count, or 4096")
 	password := a.passwordSource(c)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
@@ -67,9 +68,9 @@ func newUserAdd(a *app) *cobra.Command {
   pwgen 20 1 | tee alice.txt | streambus user add alice`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
-	}, func(ctx context.Context, t cli.Target, o cli.PasswordOptions) (cli.CredentialList, error) {
+	}, func(ctx context.Context, t operations.Target, o operations.PasswordOptions) (operations.CredentialList, error) {
 		o.Force = force
-		return cli.AddUser(ctx, t, o)
+		return operations.AddUser(ctx, t, o)
 	})
 	c.Flags().BoolVar(&force, "force", false, "accept a name with a type or surrounding spaces")
 	return c
@@ -85,7 +86,7 @@ until they must re-authenticate (connections.max.reauth.ms).`,
   streambus user password alice --password-file alice.txt`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: a.users(false),
-	}, cli.ChangePassword)
+	}, operations.ChangePassword)
 }
 
 func newUserRemove(a *app) *cobra.Command {
@@ -100,16 +101,16 @@ func newUserRemove(a *app) *cobra.Command {
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.users(true),
 	}
-	choices(c, &mechanisms, "mechanism", "only for these mechanisms", cli.SCRAMMechanisms)
+	choices(c, &mechanisms, "mechanism", "only for these mechanisms", operations.SCRAMMechanisms)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		return printCredentials(cli.RemoveUsers(ctx, a.target(), args, mechanisms))
+		return printCredentials(operations.RemoveUsers(ctx, a.target(), args, mechanisms))
 	})
 }
 
 // users completes names of users.
 func (a *app) users(many bool) completion {
-	return a.complete(many, func(ctx context.Context, t cli.Target) ([]string, error) {
-		list, err := cli.ListUsers(ctx, t, nil)
+	return a.complete(many, func(ctx context.Context, t operations.Target) ([]string, error) {
+		list, err := operations.ListUsers(ctx, t, nil)
 		var names []string
 		for _, c := range list {
 			if len(names) == 0 || names[len(names)-1] != c.User {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/log"
 )
@@ -152,7 +153,7 @@ func (v *verified) WriteTable(w io.Writer) error {
 		found = fmt.Sprintf("%d problems", n)
 	}
 	_, err := fmt.Fprintf(w, "%s: %s in %d files, %d frames, %d batches (%s) of %d partitions, %d index entries\n",
-		v.Directory, found, v.Files, v.Frames, v.Batches, cli.FormatBytes(v.Bytes), v.Logs, v.Entries)
+		v.Directory, found, v.Files, v.Frames, v.Batches, operations.FormatBytes(v.Bytes), v.Logs, v.Entries)
 	return err
 }
 

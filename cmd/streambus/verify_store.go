@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/objstore/diskless"
@@ -160,6 +161,6 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 		found += fmt.Sprintf(" in %d WAL objects,", v.WALObjects)
 	}
 	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions in tiered storage, and in %d (%s) of backups; %d more are unreferenced and will be deleted\n",
-		v.Store, found, v.Objects, cli.FormatBytes(v.Bytes), v.Logs, v.BackupChunks, cli.FormatBytes(v.BackupBytes), v.Unnamed)
+		v.Store, found, v.Objects, operations.FormatBytes(v.Bytes), v.Logs, v.BackupChunks, operations.FormatBytes(v.BackupBytes), v.Unnamed)
 	return err
 }

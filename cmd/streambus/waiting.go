@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func newTopicWaiting(a *app) *cobra.Command {
-	var o cli.WaitingOptions
+	var o operations.WaitingOptions
 	c := &cobra.Command{
 		Use:   "waiting TOPIC[:PARTITIONS]",
 		Short: "List the records of a delayed topic that are not due yet",
@@ -22,10 +23,10 @@ DESCRIBE_CONFIGS on the topic.`,
 	}
 	pageFlags(c, &o)
 	return a.answer(c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
-		if o.Topics, err = cli.ParseSelections(args); err != nil {
+		if o.Topics, err = operations.ParseSelections(args); err != nil {
 			return nil, err
 		}
-		page, err := cli.ListWaitingRecords(ctx, a.target(), o)
+		page, err := operations.ListWaitingRecords(ctx, a.target(), o)
 		if page == nil {
 			return nil, err
 		}
@@ -34,7 +35,7 @@ DESCRIBE_CONFIGS on the topic.`,
 }
 
 func newGroupWaiting(a *app) *cobra.Command {
-	var o cli.WaitingOptions
+	var o operations.WaitingOptions
 	var topics []string
 	c := &cobra.Command{
 		Use:   "waiting GROUP",
@@ -49,10 +50,10 @@ shortened. Needs DESCRIBE on the group and READ on the topics.`,
 	a.topicFlag(c, &topics)
 	pageFlags(c, &o)
 	return a.answer(c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
-		if o.Topics, err = cli.ParseSelections(topics); err != nil {
+		if o.Topics, err = operations.ParseSelections(topics); err != nil {
 			return nil, err
 		}
-		page, err := cli.ListBackoffRecords(ctx, a.target(), args[0], o)
+		page, err := operations.ListBackoffRecords(ctx, a.target(), args[0], o)
 		if page == nil {
 			return nil, err
 		}
@@ -60,7 +61,7 @@ shortened. Needs DESCRIBE on the group and READ on the topics.`,
 	})
 }
 
-func pageFlags(c *cobra.Command, o *cli.WaitingOptions) {
+func pageFlags(c *cobra.Command, o *operations.WaitingOptions) {
 	c.Flags().IntVar(&o.PageSize, "page-size", 100, "records to list, at most 1000")
 	c.Flags().StringVar(&o.PageToken, "page-token", "", "first record to list, as TOPIC:PARTITION:OFFSET")
 }

@@ -83,7 +83,7 @@ var (
 		ErrUnsupported: errors.New("it runs an older release"),
 		Late:           readOnly,
 	}
-	// ImportBack carries one word (admin/cli/import_back_wire.go). Its results name topics, ACLs and users.
+	// ImportBack carries one word (admin/operations/import_back_wire.go). Its results name topics, ACLs and users.
 	ImportBack = &Call{
 		Name: "import back", API: kmsg.DescribeLogDirs, Tag: 10040, ErrorTag: 10041, MaxRequestBytes: 64,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlterConfigs},

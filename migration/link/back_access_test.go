@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -97,7 +97,7 @@ func TestRecordsWaitForTheirAccessRules(t *testing.T) {
 			must(t, source.has(topic, true, "before=1"))
 
 			change.there(source)
-			if out := c.back(cli.LinkRequest{}); strings.Contains(out, "$BOOTSTRAP") {
+			if out := c.back(operations.LinkRequest{}); strings.Contains(out, "$BOOTSTRAP") {
 				t.Errorf("the source has the change, but the output is %s", out)
 			}
 			must(t, source.has(topic, true, "before=1 secret=1"))
@@ -119,9 +119,9 @@ func TestLinkAppliesOnlyTheAccessChangesOfItsCluster(t *testing.T) {
 	})
 	must(t, err)
 	c.produce(c.local, "secret=1")
-	c.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"apply-access"}, Settings: cli.LinkSettings{ApplyAccess: true}})
+	c.accepts(operations.LinkRequest{Op: "alter", Changed: []string{"apply-access"}, Settings: operations.LinkSettings{ApplyAccess: true}})
 
-	out := c.back(cli.LinkRequest{}, "only the source has the ACL ALLOW READ", "User:resident", "credentials for the user resident")
+	out := c.back(operations.LinkRequest{}, "only the source has the ACL ALLOW READ", "User:resident", "credentials for the user resident")
 	if strings.Contains(out, "$BOOTSTRAP") || strings.Contains(out, "analyst") {
 		t.Errorf("the link has not made all changes: %s", out)
 	}
@@ -136,6 +136,6 @@ func TestCopyToASourceWithoutAnAuthorizerWaitsForConsent(t *testing.T) {
 	c.switchover()
 	c.produce(c.local, "secret=1")
 	c.objectsToBack("--skip acls")
-	c.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"skip"}, Settings: cli.LinkSettings{Skip: []string{"acls"}}})
-	c.back(cli.LinkRequest{}, "received 1 records")
+	c.accepts(operations.LinkRequest{Op: "alter", Changed: []string{"skip"}, Settings: operations.LinkSettings{Skip: []string{"acls"}}})
+	c.back(operations.LinkRequest{}, "received 1 records")
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -22,7 +22,7 @@ import (
 
 func (c *cluster) startCopying() string {
 	c.t.Helper()
-	resp, err := c.command(cli.LinkRequest{Op: "back-copy"})
+	resp, err := c.command(operations.LinkRequest{Op: "back-copy"})
 	must(c.t, err)
 	return strings.Join(resp.Notes, "\n")
 }
@@ -31,7 +31,7 @@ func (c *cluster) startCopying() string {
 func (c *cluster) awaitHealthyCopy() {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
-		resp, err := c.command(cli.LinkRequest{Op: "describe"})
+		resp, err := c.command(operations.LinkRequest{Op: "describe"})
 		if err != nil {
 			return err
 		}
@@ -107,9 +107,9 @@ func TestCopyKeepsTheSourceUpToDateWhileClientsRun(t *testing.T) {
 		t.Errorf("30 batches have added %d entries to the metadata log", grown)
 	}
 
-	c.back(cli.LinkRequest{DryRun: true}, "up to 0 records", "clients can start at the source about")
+	c.back(operations.LinkRequest{DryRun: true}, "up to 0 records", "clients can start at the source about")
 	written := c.keepWriting(c.client())()
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	must(t, source.has(topic, false, "a=0 b=1 "+numbered(0, 60)+" "+written))
 }
 
@@ -139,7 +139,7 @@ func TestCopySurvivesFormerLeaders(t *testing.T) {
 		formerStep = step
 	}
 	resume()
-	c.back(cli.LinkRequest{}, "received 60 records")
+	c.back(operations.LinkRequest{}, "received 60 records")
 	must(t, source.has(topic, false, "a=0 "+numbered(0, 60)))
 	source.awaitOffset("readers", 41)
 }
@@ -155,7 +155,7 @@ func TestNewLeaderFindsABatchWhoseRecordsArePurged(t *testing.T) {
 	c.await(paused)
 	c.deleteBefore(offsetAt(2)) // within the first batch
 	c.moveLeader()
-	c.back(cli.LinkRequest{}, "received 6 records")
+	c.back(operations.LinkRequest{}, "received 6 records")
 	must(t, source.has(topic, false, "a=0 "+numbered(0, 6)))
 	source.awaitOffset("streams", 2)
 }
@@ -172,7 +172,7 @@ func TestNewLeaderFindsABatchThatTheSourceHasDeleted(t *testing.T) {
 	starts, err := source.admin.ListStartOffsets(t.Context(), topic)
 	must(t, err)
 	c.moveLeader()
-	c.back(cli.LinkRequest{}, "received 6 records") // and no late write
+	c.back(operations.LinkRequest{}, "received 6 records") // and no late write
 	must(t, source.has(topic, false, numbered(int(starts[topic][0].Offset)-1, 6)))
 }
 
@@ -195,7 +195,7 @@ func TestOffsetsOfALaggingGroupAreExactAmongTransactions(t *testing.T) {
 		c.commit(fmt.Sprint("group", i), r.Offset)
 	}
 	c.deleteBefore(offsetAt(here[1].Offset)) // as Kafka Streams does
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	for i, r := range there {
 		source.awaitOffset(fmt.Sprint("group", i), r.Offset)
 	}
@@ -221,7 +221,7 @@ func TestCopyFollowsAnUncleanElection(t *testing.T) {
 	c.produce(c.client(), "c=2 d=3")
 	c.commit("readers", 3)
 	source.awaitOffset("readers", 6)
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	must(t, source.has(topic, false, "a=0 b=1 lost=1 lost=2 lost=3 c=2 d=3"))
 }
 
@@ -234,12 +234,12 @@ func TestTombstonesExpireOnceTheyAreCopied(t *testing.T) {
 	c.compactTo("kept=1 a")
 	c.startCopying()
 	c.compactTo("kept=1")
-	c.back(cli.LinkRequest{Cancel: true})
+	c.back(operations.LinkRequest{Cancel: true})
 	c.produce(c.local, "kept b=1")
 	c.compactTo("kept b=1")
 	c.produce(c.local, "b=2")
 	c.compactTo("kept b=2")
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	must(t, source.has(topic, false, "a=0 kept=1 a kept b=2"))
 }
 
@@ -272,10 +272,10 @@ func TestCopyReportsLateWritesBetweenItsOwn(t *testing.T) {
 	c.commit("readers", 3)
 	source.awaitCommitted("a=0 b=1 late=1 c=2 d=3")
 	c.objectsToBack("late writes in events")
-	_, err := c.command(cli.LinkRequest{Op: "save"})
+	_, err := c.command(operations.LinkRequest{Op: "save"})
 	must(t, err)
 	must(t, c.has(topic+".lost", true, "late=1"))
-	c.back(cli.LinkRequest{}, "received 3 records")
+	c.back(operations.LinkRequest{}, "received 3 records")
 	source.awaitOffset("readers", 4)
 }
 
@@ -304,10 +304,10 @@ func TestCopyStopsWithoutItsProgress(t *testing.T) {
 	must(t, source.has(topic, false, "a=0 b=1"))
 	_, err = source.admin.DeleteTopic(t.Context(), topic)
 	must(t, err)
-	c.back(cli.LinkRequest{}, "received 2 records")
+	c.back(operations.LinkRequest{}, "received 2 records")
 	must(t, source.has(topic, false, "a=0 b=1"))
 
-	_, err = c.command(cli.LinkRequest{Op: "delete"})
+	_, err = c.command(operations.LinkRequest{Op: "delete"})
 	must(t, err)
 	testwait.NoError(t, func() error {
 		topics, err := c.admin.ListTopicsWithInternal(kadm.WithAuthorizedOps(t.Context()))

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -31,7 +31,7 @@ func TestBackNeedsNoWaiverForRecordsThatEveryGroupHasRead(t *testing.T) {
 	c.objectsToBack("--skip-deleted-in events returns")
 
 	c.commit("slow", 4)
-	c.back(cli.LinkRequest{}, "events (deleted offsets: 2), which every group has read")
+	c.back(operations.LinkRequest{}, "events (deleted offsets: 2), which every group has read")
 	must(t, source.has(topic, true, "a=0 d=3"))
 	source.awaitOffset("streams", 1)
 	source.awaitOffset("slow", 2)
@@ -56,10 +56,10 @@ func TestBackWaivesOnlyTheNamedTopics(t *testing.T) {
 	c.deleteBefore(ends)
 
 	c.objectsToBack("t23,t24 returns")
-	_, err = c.backWithin(c.context(), cli.LinkRequest{SkipDeletedIn: names[:24]})
+	_, err = c.backWithin(c.context(), operations.LinkRequest{SkipDeletedIn: names[:24]})
 	wantError(t, err, "--skip-deleted-in t24 returns")
-	c.back(cli.LinkRequest{DryRun: true, Force: true}, "t00 (deleted offsets: 1)", "t24 (deleted offsets: 1)")
-	c.back(cli.LinkRequest{SkipDeletedIn: names}, "t00 (deleted offsets: 1)", "t24 (deleted offsets: 1)")
+	c.back(operations.LinkRequest{DryRun: true, Force: true}, "t00 (deleted offsets: 1)", "t24 (deleted offsets: 1)")
+	c.back(operations.LinkRequest{SkipDeletedIn: names}, "t00 (deleted offsets: 1)", "t24 (deleted offsets: 1)")
 }
 
 func TestBackObjectsIfTheSourceHasDeletedEarlierCopies(t *testing.T) {
@@ -69,20 +69,20 @@ func TestBackObjectsIfTheSourceHasDeletedEarlierCopies(t *testing.T) {
 	c.switchover()
 	c.produce(c.local, numbered(0, 10))
 	c.commit("readers", 4)
-	c.back(cli.LinkRequest{})
-	c.back(cli.LinkRequest{Cancel: true})
+	c.back(operations.LinkRequest{})
+	c.back(operations.LinkRequest{Cancel: true})
 
 	source.deleteBefore(offsetAt(4))
-	c.back(cli.LinkRequest{DryRun: true}, "warning: the source has deleted records which only this cluster still has, in events")
+	c.back(operations.LinkRequest{DryRun: true}, "warning: the source has deleted records which only this cluster still has, in events")
 	source.deleteBefore(offsetAt(5))
 	c.objectsToBack("which groups have not read, in events (groups readers)")
 	c.commit("readers", 5)
-	c.back(cli.LinkRequest{DryRun: true})
+	c.back(operations.LinkRequest{DryRun: true})
 	c.setConfig("retention.ms", "-1")
 	c.objectsToBack("which only this cluster still has, in events")
 
 	_, err := source.admin.DeleteTopic(t.Context(), topic)
 	must(t, err)
-	c.back(cli.LinkRequest{}, "received 10 records")
+	c.back(operations.LinkRequest{}, "received 10 records")
 	testwait.NoError(t, func() error { return source.has(topic, true, numbered(0, 10)) })
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -32,7 +32,7 @@ func TestCopySurvivesARevertedTimestampType(t *testing.T) {
 	paused, resume := c.pause(hooks, "stored")
 	c.startCopying()
 	c.await(paused)
-	if out := c.back(cli.LinkRequest{DryRun: true}); strings.Contains(out, "$BOOTSTRAP") {
+	if out := c.back(operations.LinkRequest{DryRun: true}); strings.Contains(out, "$BOOTSTRAP") {
 		t.Errorf("only the link has changed a config, but the output is %s", out)
 	}
 	c.commit("readers", 1)
@@ -41,7 +41,7 @@ func TestCopySurvivesARevertedTimestampType(t *testing.T) {
 	resume()
 	source.awaitConfig("message.timestamp.type", "CreateTime")
 	c.produce(c.local, "c=2")
-	out := c.back(cli.LinkRequest{})
+	out := c.back(operations.LinkRequest{})
 	must(t, source.has(topic, true, "a=0 b=1 c=2"))
 	restamped := source.consume(topic, 0, 2)[1].Attrs.TimestampType() == 1
 	must(t, equal(strings.Contains(out, "replaced the timestamps of copies"), restamped))
@@ -65,7 +65,7 @@ func TestCopyOfATopicThatWasRecreatedWithAPendingBatch(t *testing.T) {
 			source.deleteBefore(offsetAt(-1)) // or retention
 			c.createTopic(topic)
 			c.produce(c.client(), words)
-			c.back(cli.LinkRequest{})
+			c.back(operations.LinkRequest{})
 			must(t, source.has(topic, true, words))
 		})
 	}
@@ -81,7 +81,7 @@ func TestLagCountsRecordsBehindAnOpenTransaction(t *testing.T) {
 	c.startCopying()
 	source.awaitCommitted("a=0 b=1")
 	c.awaitDescribed("RecordsBehind:3 ")
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	must(t, source.has(topic, false, "a=0 b=1 c=2 d=3"))
 }
 
@@ -93,11 +93,11 @@ func TestDeletionDuringTheCopyNamesWhatIsMissing(t *testing.T) {
 	paused, _ := c.pause(hooks, "stored")
 	c.startCopying()
 	c.await(paused)
-	resp, err := c.command(cli.LinkRequest{Op: "delete", DryRun: true})
+	resp, err := c.command(operations.LinkRequest{Op: "delete", DryRun: true})
 	must(t, err)
 	must(t, equal(strings.Contains(strings.Join(resp.Notes, "\n"), "which lacks 1 records"), true))
 	source.produce(source.local, "late=1") // as long as the pending batch
-	_, err = c.command(cli.LinkRequest{Op: "delete", DryRun: true})
+	_, err = c.command(operations.LinkRequest{Op: "delete", DryRun: true})
 	wantError(t, err, "late writes")
 }
 
@@ -109,7 +109,7 @@ func TestOfflinePartitionAtTheSourceHoldsUpNoOtherTopic(t *testing.T) {
 	source.assignTopic("scratch", 3)
 	source.commit("readers", 0)
 	c := startCluster(t, 1)
-	_, err = c.command(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), Settings: cli.LinkSettings{Replicas: 1}})
+	_, err = c.command(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), Settings: operations.LinkSettings{Replicas: 1}})
 	must(t, err)
 	c.switchover()
 	c.startCopying()
@@ -130,7 +130,7 @@ func TestBackWhileATopicIsCreated(t *testing.T) {
 	ended := make(chan error, 1)
 	ctx := c.context()
 	go func() {
-		_, err := c.backWithin(ctx, cli.LinkRequest{})
+		_, err := c.backWithin(ctx, operations.LinkRequest{})
 		ended <- err
 	}()
 	c.await(paused)
@@ -155,7 +155,7 @@ func TestBackNamesOffsetsThatWereDeletedHere(t *testing.T) {
 	source.awaitOffset("readers", 1)
 	_, err := c.admin.DeleteOffsets(c.context(), "readers", kadm.TopicsSet{topic: {0: {}}})
 	must(t, err)
-	c.back(cli.LinkRequest{}, "that these groups lack here: readers in events")
+	c.back(operations.LinkRequest{}, "that these groups lack here: readers in events")
 }
 
 func TestRetentionWarningForATopicThatTheSourceLacks(t *testing.T) {
@@ -176,7 +176,7 @@ func TestTopicGetsAllReplicasWhileABrokerOfTheSourceIsDown(t *testing.T) {
 	_, err := source.admin.CreateTopic(t.Context(), 1, 3, nil, topic)
 	must(t, err)
 	c := startCluster(t, 1)
-	c.linkTo(source, cli.LinkSettings{Replicas: 1})
+	c.linkTo(source, operations.LinkSettings{Replicas: 1})
 	c.switchover()
 	c.startCopying()
 	must(t, source.Node(3).Stop(c.context()))
@@ -206,7 +206,7 @@ func TestChangeOfTheCleanupPolicyPausesTheTopic(t *testing.T) {
 	must(t, source.has(topic, true, "a=0 b=1"))
 
 	source.setConfig("cleanup.policy", "delete")
-	c.back(cli.LinkRequest{}, "may lack records that it has compacted")
+	c.back(operations.LinkRequest{}, "may lack records that it has compacted")
 	must(t, source.has(topic, true, "a=0 b=1 b=2"))
 }
 
@@ -220,7 +220,7 @@ func TestRecordAboveTheLimitOfBothClustersReturns(t *testing.T) {
 		return c.local.ProduceSync(c.context(), &kgo.Record{Value: make([]byte, 50_000)}).FirstErr()
 	})
 	c.setConfig("max.message.bytes", "10000")
-	c.back(cli.LinkRequest{}, "received 1 records")
+	c.back(operations.LinkRequest{}, "received 1 records")
 	sameRecords(t, source.consume(topic, 0, 2), c.consume(topic, 0, 2))
 	source.awaitConfig("max.message.bytes", "10000")
 }
@@ -233,14 +233,14 @@ func TestSecondMigrationReusesTheCluster(t *testing.T) {
 	for range 5 {
 		c.commit("readers", 1)
 	}
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	source.produce(source.local, "b=1")
 	source.commit("readers", 2)
 	c.accepts(deleteLink)
 	_, err := c.admin.DeleteTopic(t.Context(), topic)
 	must(t, err)
 
-	c.accepts(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()}, "__consumer_offsets remains from an earlier link")
+	c.accepts(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()}, "__consumer_offsets remains from an earlier link")
 	c.switchover()
 	c.awaitCommitted("a=0 b=1")
 	c.awaitOffset("readers", 2)

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -29,14 +29,14 @@ func startSwitched(source *cluster, o embedded.Options) (*cluster, *stepHooks) {
 	return c, hooks
 }
 
-func (c *cluster) backWithin(ctx context.Context, r cli.LinkRequest) (string, error) {
+func (c *cluster) backWithin(ctx context.Context, r operations.LinkRequest) (string, error) {
 	r.Name = "link"
-	result, err := cli.LinkBack(ctx, cli.Target{Bootstrap: c.Addrs(), Timeout: timeout}, r, nil)
+	result, err := operations.LinkBack(ctx, operations.Target{Bootstrap: c.Addrs(), Timeout: timeout}, r, nil)
 	return strings.Join(result.Notes, "\n"), err
 }
 
 // back expects success, and these texts in the output.
-func (c *cluster) back(r cli.LinkRequest, texts ...string) string {
+func (c *cluster) back(r operations.LinkRequest, texts ...string) string {
 	c.t.Helper()
 	out, err := c.backWithin(c.context(), r)
 	must(c.t, err)
@@ -50,7 +50,7 @@ func (c *cluster) back(r cli.LinkRequest, texts ...string) string {
 
 func (c *cluster) objectsToBack(text string) {
 	c.t.Helper()
-	_, err := c.backWithin(c.context(), cli.LinkRequest{})
+	_, err := c.backWithin(c.context(), operations.LinkRequest{})
 	wantError(c.t, err, text)
 }
 
@@ -112,9 +112,9 @@ func TestBackCopiesCommittedRecordsAndTranslatesOffsets(t *testing.T) {
 		return cmp.Or(kerr.ErrorForCode(resp.ErrorCode), kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	})
 
-	c.back(cli.LinkRequest{DryRun: true}, "nothing was changed", "clients must stop", "may differ")
+	c.back(operations.LinkRequest{DryRun: true}, "nothing was changed", "clients must stop", "may differ")
 	must(t, source.has(topic, false, "a=0 b=1"))
-	c.back(cli.LinkRequest{}, "received 4 records", "aborts their open transactions: writer")
+	c.back(operations.LinkRequest{}, "received 4 records", "aborts their open transactions: writer")
 	must(t, source.has(topic, false, "a=0 b=1 MARKER b=1 b=2 c=3 a"))
 	must(t, source.has(topic, true, "a=0 b=1 b=2 c=3 a"))
 	for group, at := range map[string]int64{"before": 1, "marker": 5, "behind": 6, "end": 7} {
@@ -124,9 +124,9 @@ func TestBackCopiesCommittedRecordsAndTranslatesOffsets(t *testing.T) {
 
 	source.commit("behind", 7)
 	source.produce(source.local, "d=4")
-	c.back(cli.LinkRequest{}, "received 4 records")
+	c.back(operations.LinkRequest{}, "received 4 records")
 	source.awaitOffset("behind", 7)
-	_, err := c.command(cli.LinkRequest{Op: "delete"})
+	_, err := c.command(operations.LinkRequest{Op: "delete"})
 	must(t, err)
 }
 
@@ -152,7 +152,7 @@ func TestBackKeepsContentsAndCreatesTopics(t *testing.T) {
 	}
 	must(t, producer.ProduceSync(c.context(), &kgo.Record{Topic: topic, Value: make([]byte, 3<<20)}).FirstErr())
 
-	out := c.back(cli.LinkRequest{}, "deleted here: retired, short-lived", "--entity-name events --add-config max.message.bytes=5000000")
+	out := c.back(operations.LinkRequest{}, "deleted here: retired, short-lived", "--entity-name events --add-config max.message.bytes=5000000")
 	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1)) // so the source has its own configs again
 	sameRecords(t, source.consume(topic, 0, 2), c.consume(topic, 0, 2))
 	sameRecords(t, source.consume(topic, 1, 2), c.consume(topic, 1, 2))
@@ -196,7 +196,7 @@ func (c *cluster) interrupt(hooks *stepHooks, step string) (resume func()) {
 		case <-ctx.Done():
 		}
 	}()
-	out, err := c.backWithin(ctx, cli.LinkRequest{})
+	out, err := c.backWithin(ctx, operations.LinkRequest{})
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		c.t.Fatalf("the command has ended before %q: %s %v", step, out, err)
 	}
@@ -218,11 +218,11 @@ func TestBackResumesAfterEachStep(t *testing.T) {
 	for _, step := range []string{"caught up", "rejecting", "committed"} { // each request stays paused while the next one runs
 		delayed = append(delayed, c.interrupt(hooks, step))
 	}
-	c.back(cli.LinkRequest{}, "received 60 records")
+	c.back(operations.LinkRequest{}, "received 60 records")
 	for _, resume := range delayed {
 		resume()
 	}
-	c.back(cli.LinkRequest{Cancel: true})
+	c.back(operations.LinkRequest{Cancel: true})
 	must(t, source.has(topic, false, "a=0 "+numbered(0, 60)))
 	source.awaitOffset("readers", 41)
 }
@@ -234,9 +234,9 @@ func TestBackRejectsWritesUntilCancelled(t *testing.T) {
 	c.produce(c.local, numbered(0, 6))
 	c.commit("readers", 2)
 	resume := c.interrupt(hooks, "produced")
-	c.back(cli.LinkRequest{Cancel: true}, "accepts writes")
+	c.back(operations.LinkRequest{Cancel: true}, "accepts writes")
 	resume()
-	if out := c.back(cli.LinkRequest{DryRun: true}); strings.Contains(out, "$BOOTSTRAP") {
+	if out := c.back(operations.LinkRequest{DryRun: true}); strings.Contains(out, "$BOOTSTRAP") {
 		t.Fatalf("the source's configs are not restored: %s", out)
 	}
 	c.produce(c.local, numbered(6, 8))
@@ -245,7 +245,7 @@ func TestBackRejectsWritesUntilCancelled(t *testing.T) {
 
 	c.whileDown(func() {})
 	c.awaitDescribed("rejects writes until")
-	_, err := c.command(cli.LinkRequest{Op: "delete"})
+	_, err := c.command(operations.LinkRequest{Op: "delete"})
 	wantError(t, err, "rejects writes until")
 	testwait.NoError(t, func() error {
 		err := c.client(kgo.RecordRetries(1), kgo.DisableIdempotentWrite()).ProduceSync(c.context(), kgo.StringRecord("rejected")).FirstErr()
@@ -260,11 +260,11 @@ func TestBackRejectsWritesUntilCancelled(t *testing.T) {
 	c.awaitOffset("readers", 6)
 	must(t, equal(send[*kmsg.OffsetCommitResponse](c, commit).Topics[0].Partitions[0].ErrorCode, kerr.CoordinatorLoadInProgress.Code))
 
-	c.back(cli.LinkRequest{}, "received 8 records")
+	c.back(operations.LinkRequest{}, "received 8 records")
 	must(t, source.has(topic, false, "a=0 "+numbered(0, 8)))
 	source.awaitOffset("readers", 6)
-	c.back(cli.LinkRequest{Cancel: true})
-	_, err = c.command(cli.LinkRequest{Op: "delete"}) // rejected after late writes
+	c.back(operations.LinkRequest{Cancel: true})
+	_, err = c.command(operations.LinkRequest{Op: "delete"}) // rejected after late writes
 	must(t, err)
 }
 
@@ -281,14 +281,14 @@ func TestBackOfCompactedTopic(t *testing.T) {
 	c.setConfig("min.compaction.lag.ms", "3600000")
 	c.produce(c.local, "deleted k=1")
 	c.interrupt(hooks, "produced")()
-	c.back(cli.LinkRequest{Cancel: true})
+	c.back(operations.LinkRequest{Cancel: true})
 	c.produce(c.local, "k=2 gone=1 gone")
 	c.setConfig("min.compaction.lag.ms", "0")
 	c.compactTo("kept=1 replaced=new MARKER deleted k=2 gone")
 	c.produce(c.local, "k=3")
 	c.compactTo("kept=1 replaced=new MARKER deleted gone k=3") // the tombstones outlive delete.retention.ms
 
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	testwait.NoError(t, func() error {
 		source.produce(source.local, filler)
 		return source.has(topic, true, "replaced=new kept=1 k=3")
@@ -324,10 +324,10 @@ func TestBackObjectsToAnIncompleteResult(t *testing.T) {
 	_, err = source.admin.DeleteTopic(t.Context(), "both")
 	must(t, err)
 	send[kmsg.Response](source, &kmsg.LeaveGroupRequest{Group: "readers", MemberID: heartbeat.MemberID})
-	_, err = c.command(cli.LinkRequest{Op: "save"})
+	_, err = c.command(operations.LinkRequest{Op: "save"})
 	must(t, err)
 	c.objectsToBack("--skip-deleted")
-	c.back(cli.LinkRequest{Force: true}, "warning: retention or a request has deleted records")
+	c.back(operations.LinkRequest{Force: true}, "warning: retention or a request has deleted records")
 	must(t, source.has(topic, true, "late=1 b=2 c=3 d=4"))
 	source.awaitOffset("readers", 2)
 }
@@ -346,14 +346,14 @@ func TestBackOfDisklessAndTieredRecords(t *testing.T) {
 	t.Parallel()
 	source := startSource(t)
 	c, _ := startWithStore(t, map[string]string{"log.diskless.enable": "true"})
-	_, err := c.command(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access()})
+	_, err := c.command(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access()})
 	must(t, err)
 	c.switchover()
 	c.awaitConfig("diskless.enable", "true")
 	c.produce(c.local, "a=1 b=2")
 	c.emptyLocalLog(2)
 	c.produce(c.local, "c=3")
-	out := c.back(cli.LinkRequest{}, "received 3 records")
+	out := c.back(operations.LinkRequest{}, "received 3 records")
 	must(t, source.has(topic, false, "a=1 b=2 c=3"))
 	must(t, equal(strings.Contains(out, "diskless"), false))
 }
@@ -373,7 +373,7 @@ func TestBackObjectsIfOnlyThisClusterRetainsOlderRecords(t *testing.T) {
 	c.objectsToBack("which only this cluster still has, in events")
 
 	c.setConfig("retention.ms", "3600000")
-	c.back(cli.LinkRequest{}, "warning: the source has deleted records which only this cluster still has", "keep any at the source: retired")
+	c.back(operations.LinkRequest{}, "warning: the source has deleted records which only this cluster still has", "keep any at the source: retired")
 }
 
 func TestBackRepeatsOnlyTheChangesOfUsersSinceTheSwitch(t *testing.T) {
@@ -389,12 +389,12 @@ func TestBackRepeatsOnlyTheChangesOfUsersSinceTheSwitch(t *testing.T) {
 	source, c := startSource(t), startCluster(t, 1)
 	alter(source, nil, "kept", "changed", "removed")
 	alter(c, nil, "kept", "changed", "removed")
-	_, err := c.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()})
+	_, err := c.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()})
 	must(t, err)
 	c.switchover()
 	alter(source, nil, "elsewhere")
 	alter(c, []kadm.DeleteSCRAM{{User: "removed", Mechanism: kadm.ScramSha256}}, "changed", "added")
-	out := c.back(cli.LinkRequest{}, "changed", "removed", "added", "credentials for the user elsewhere")
+	out := c.back(operations.LinkRequest{}, "changed", "removed", "added", "credentials for the user elsewhere")
 	must(t, equal(strings.Count(out, "--entity-type users"), 3))
 }
 
@@ -404,7 +404,7 @@ func TestBackPrintsTheEffectiveValueOfARemovedConfig(t *testing.T) {
 	altered, err := c.admin.AlterTopicConfigs(c.context(), []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "retention.ms"}}, topic)
 	must(t, err)
 	must(t, altered[0].Err)
-	out := c.back(cli.LinkRequest{}, "--entity-name events --add-config retention.ms=604800000")
+	out := c.back(operations.LinkRequest{}, "--entity-name events --add-config retention.ms=604800000")
 	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 1))
 }
 
@@ -418,7 +418,7 @@ func TestBackNamesAnOrderedGroup(t *testing.T) {
 		},
 	}}})
 	must(t, equal(resp.Resources[0].ErrorCode, 0))
-	out := c.back(cli.LinkRequest{}, `Kafka has no share.ordering.mode, and delivers the records of "workers" in any order`)
+	out := c.back(operations.LinkRequest{}, `Kafka has no share.ordering.mode, and delivers the records of "workers" in any order`)
 	must(t, equal(strings.Count(out, "$BOOTSTRAP"), 0))
 }
 
@@ -434,7 +434,7 @@ func TestBackOfLargeRecordsInManyPartitions(t *testing.T) {
 	for i := range int32(partitions) {
 		must(t, producer.ProduceSync(c.context(), &kgo.Record{Topic: topic, Partition: i, Value: value}).FirstErr())
 	}
-	c.back(cli.LinkRequest{}, "received 21 records")
+	c.back(operations.LinkRequest{}, "received 21 records")
 	must(t, equal(len(source.consume(topic, partitions-1, 1)[0].Value), size))
 }
 
@@ -450,7 +450,7 @@ func TestBackDoesNotTakeItsDeletedCopiesForLateWrites(t *testing.T) {
 		deleted, err = source.admin.DeleteRecords(t.Context(), offsetAt(3))
 		close(done)
 	})
-	c.back(cli.LinkRequest{}, "received 6 records")
+	c.back(operations.LinkRequest{}, "received 6 records")
 	<-done
 	must(t, cmp.Or(err, deleted.Error()))
 	must(t, source.has(topic, true, numbered(2, 6)))
@@ -463,7 +463,7 @@ func TestBackBeginsWithoutOneOfThreeBrokers(t *testing.T) {
 	c.produce(c.local, "b=1")
 	c.commit("readers", 2)
 	must(t, c.Node(3).Stop(c.context()))
-	c.back(cli.LinkRequest{}, "received 1 records")
+	c.back(operations.LinkRequest{}, "received 1 records")
 	must(t, source.has(topic, false, "a=0 b=1"))
 	source.awaitOffset("readers", 2)
 }
@@ -482,7 +482,7 @@ func TestDeletionDuringAReturnRestoresOrPrintsTheConfigs(t *testing.T) {
 			c.interrupt(hooks, "stored")
 			source.awaitConfig("message.timestamp.type", "CreateTime")
 			remove := func() {
-				resp, err := c.command(cli.LinkRequest{Op: "delete", IgnoreLateWrites: true})
+				resp, err := c.command(operations.LinkRequest{Op: "delete", IgnoreLateWrites: true})
 				must(t, err)
 				printed := strings.Contains(strings.Join(resp.Notes, "\n"), "--entity-name events --add-config message.timestamp.type=LogAppendTime")
 				must(t, equal(printed, !reachable))
@@ -503,7 +503,7 @@ func TestTombstonesExpireWhereNoReturnIsPossible(t *testing.T) {
 	c, _ := startForwarding(source, embedded.Options{})
 	c.produce(c.client(), "kept=0")
 	c.awaitLog("kept=0")
-	_, err := c.command(cli.LinkRequest{Op: "promote", Force: true})
+	_, err := c.command(operations.LinkRequest{Op: "promote", Force: true})
 	must(t, err)
 	c.objectsToBack("has no way back")
 	c.produce(c.local, "gone=1 gone")

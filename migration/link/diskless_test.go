@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -132,7 +132,7 @@ func TestMirrorIsDisklessByDefault(t *testing.T) {
 	mirror, _ := startWithStore(t, map[string]string{"log.diskless.enable": "true"})
 	source.produce(source.local, "a=1 b=2")
 	source.deleteRecords(1)
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitLog("b=2")
 	mirror.awaitConfig("diskless.enable", "true")
 	mirror.emptyLocalLog(2)

@@ -38,7 +38,7 @@
 //
 // Subpackages:
 //
-//   - wire defines the link messages, which package cli shares.
+//   - wire defines the link messages, which package operations shares.
 //   - internal/copyback is the copier for `link back`, and internal/copying has what it shares with copier.go.
 //   - internal/gapcheck compares a mirror with its source, to find conflicting or missing records, tombstones and
 //     markers.

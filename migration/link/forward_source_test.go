@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/internal/testing/pernode"
@@ -28,9 +28,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func (c *cluster) forwardTo(source *cli.LinkAccess) {
+func (c *cluster) forwardTo(source *operations.LinkAccess) {
 	c.t.Helper()
-	_, err := c.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source})
+	_, err := c.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source})
 	must(c.t, err)
 }
 
@@ -155,13 +155,13 @@ func TestDeletedTopicIsHiddenAndFailsOnlyItsOwnPartitions(t *testing.T) {
 	wantError(t, standby.recopy(retired, false), "may be the only copy")
 	must(t, standby.recopy(retired, true))
 	testwait.NoError(t, func() error {
-		_, err := standby.command(cli.LinkRequest{Op: "switch", Force: true, DryRun: true})
+		_, err := standby.command(operations.LinkRequest{Op: "switch", Force: true, DryRun: true})
 		return err
 	})
 }
 
 func (c *cluster) recopy(mirror string, force bool) error {
-	_, err := cli.AskLink(c.context(), cli.Target{Bootstrap: c.Addrs(), Timeout: timeout}, cli.LinkRequest{Op: "recopy", Name: mirror, Force: force})
+	_, err := operations.AskLink(c.context(), operations.Target{Bootstrap: c.Addrs(), Timeout: timeout}, operations.LinkRequest{Op: "recopy", Name: mirror, Force: force})
 	return err
 }
 
@@ -200,7 +200,7 @@ func TestNodeWithoutItsSourceServesOperators(t *testing.T) {
 	source.Node(1).Kill()
 	standby.whileDown(func() {})
 	standby.awaitDescribed("State:following")
-	_, err := standby.command(cli.LinkRequest{Op: "promote", Force: true})
+	_, err := standby.command(operations.LinkRequest{Op: "promote", Force: true})
 	must(t, err)
 }
 
@@ -243,7 +243,7 @@ func TestQuotaOfTheLinksUserIsNamed(t *testing.T) {
 	})
 	must(t, err)
 	const consumers, producers = "consumer_byte_rate=200000 for the default user throttles the link", "producer_byte_rate=300000 for the default user throttles all forwarded"
-	standby.accepts(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), DryRun: true}, consumers, producers)
+	standby.accepts(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), DryRun: true}, consumers, producers)
 	standby.forwardTo(source.access())
 	standby.awaitDescribed(consumers)
 	wantError(t, standby.describes("request_percentage"), `no "request_percentage"`)
@@ -324,7 +324,7 @@ func TestForwardedConnectionsReauthenticate(t *testing.T) {
 	}}, "SASL_PLAINTEXT")
 	source.addUsers("link")
 	standby := startCluster(t, 1)
-	standby.forwardTo(&cli.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}, Mechanism: "SCRAM-SHA-256", User: "link", Password: "link"})
+	standby.forwardTo(&operations.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}, Mechanism: "SCRAM-SHA-256", User: "link", Password: "link"})
 	busy, idle := standby.connect(), standby.connect()
 	testwait.NoError(t, func() error { return produceOn(t, idle, topic)[topic] })
 	want := []string{"k=1"}
@@ -348,7 +348,7 @@ func TestFailedBrokerOfTheSourceAffectsOnlyItsPartitions(t *testing.T) {
 		must(t, kerr.ErrorForCode(created.Topics[0].ErrorCode))
 	}
 	standby := startCluster(t, 1)
-	standby.forwardTo(&cli.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}})
+	standby.forwardTo(&operations.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}})
 	conn := standby.connect()
 	awaitBoth := func() {
 		testwait.NoError(t, func() error {

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/internal/testing/pernode"
@@ -144,7 +144,7 @@ func TestStandbyCreatesTopicsForAuthorizedClients(t *testing.T) {
 	for _, mode := range []string{"standby", "forwarding"} {
 		source, standby := startSource(t), startWith(t, allowByDefault)
 		standby.denySecrets()
-		_, err := standby.command(cli.LinkRequest{Op: "create", Mode: mode, Source: source.access()})
+		_, err := standby.command(operations.LinkRequest{Op: "create", Mode: mode, Source: source.access()})
 		must(t, err)
 		standby.sendJSON(kmsg.Metadata, 9, `"Topics":[{"Topic":"unwanted"}]`)
 		testwait.Until(t, "the topic has a leader", func() bool {
@@ -159,11 +159,11 @@ func TestStandbyCreatesTopicsForAuthorizedClients(t *testing.T) {
 func TestStandbyWithoutTheSourcesACLsChangesNothingThere(t *testing.T) {
 	t.Parallel()
 	source, standby := startWith(t, allowByDefault), startCluster(t, 1)
-	skip := cli.LinkSettings{Skip: []string{"acls"}}
-	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: skip})
+	skip := operations.LinkSettings{Skip: []string{"acls"}}
+	_, err := standby.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: skip})
 	wantError(t, err, "copies all groups and ACLs")
 	standby.linkTo(source, skip)
-	_, err = standby.command(cli.LinkRequest{Op: "alter", Mode: "forwarding", Changed: []string{"skip"}})
+	_, err = standby.command(operations.LinkRequest{Op: "alter", Mode: "forwarding", Changed: []string{"skip"}})
 	wantError(t, err, "this cluster has no authorizer")
 	got := standby.sendJSON(kmsg.Metadata, 9, `"AllowAutoTopicCreation":true,"Topics":[{"Topic":"new"}]`)
 	must(t, equal(strings.Contains(got, `"Leader":1`), false))
@@ -204,7 +204,7 @@ func TestForwardingBehindGatewayListener(t *testing.T) {
 	t.Parallel()
 	source := startSource(t)
 	standby, address := startWithListener(t, embedded.Options{Config: map[string]string{"listener.name.other.gateway": "true"}}, "")
-	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()})
+	_, err := standby.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access()})
 	must(t, err)
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic), kgo.ConsumerGroup("readers"),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(200*time.Millisecond))
@@ -222,25 +222,25 @@ func TestStandbyBeginsToForwardAndIsPromoted(t *testing.T) {
 	t.Parallel()
 	source, standby := startSource(t), startCluster(t, 1)
 	source.commit("readers", 0)
-	standby.linkTo(source, cli.LinkSettings{})
+	standby.linkTo(source, operations.LinkSettings{})
 	standby.awaitOffset("readers", 0)
-	_, err := standby.command(cli.LinkRequest{Op: "alter", Mode: "forwarding", Changed: []string{"topics"}, Settings: cli.LinkSettings{Topics: topic}})
+	_, err := standby.command(operations.LinkRequest{Op: "alter", Mode: "forwarding", Changed: []string{"topics"}, Settings: operations.LinkSettings{Topics: topic}})
 	must(t, err)
-	_, err = standby.command(cli.LinkRequest{Op: "alter", Mode: "standby"})
+	_, err = standby.command(operations.LinkRequest{Op: "alter", Mode: "standby"})
 	wantError(t, err, "cannot change its mode")
 	producer := standby.client()
 	standby.produce(producer, "a=forwarded")
 	source.commit("readers", 1)
 	standby.awaitLog("a=forwarded")
 	testwait.NoError(t, func() error {
-		resp, err := standby.command(cli.LinkRequest{Op: "promote", Force: true, DryRun: true})
+		resp, err := standby.command(operations.LinkRequest{Op: "promote", Force: true, DryRun: true})
 		if err == nil && (len(resp.Groups) != 1 || resp.Groups[0].RecordsBehind != 0) {
 			return fmt.Errorf("the commit is not copied: %+v", resp)
 		}
 		return err
 	})
 	source.Node(1).Kill()
-	_, err = standby.command(cli.LinkRequest{Op: "promote", Force: true})
+	_, err = standby.command(operations.LinkRequest{Op: "promote", Force: true})
 	must(t, err)
 	standby.produce(producer, "b=local")
 	standby.awaitLog("a=forwarded b=local")
@@ -314,18 +314,18 @@ func TestLiveSwitchKeepsTheSourcesTransactionVersion(t *testing.T) {
 func TestForwardingLinkWithClientsIsNotDeleted(t *testing.T) {
 	t.Parallel()
 	standby, _ := startForwarding(startSource(t), embedded.Options{})
-	_, err := standby.command(cli.LinkRequest{Op: "delete", Force: true, DryRun: true})
+	_, err := standby.command(operations.LinkRequest{Op: "delete", Force: true, DryRun: true})
 	must(t, err)
 	standby.produce(standby.client(), "a=1")
-	_, err = standby.command(cli.LinkRequest{Op: "delete", Force: true})
+	_, err = standby.command(operations.LinkRequest{Op: "delete", Force: true})
 	wantError(t, err, "point its clients at the source")
 }
 
 func TestReadableLinkDoesNotBeginToForward(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
-	c.linkTo(startSource(t), cli.LinkSettings{Readable: true})
-	_, err := c.command(cli.LinkRequest{Op: "alter", Mode: "forwarding"})
+	c.linkTo(startSource(t), operations.LinkSettings{Readable: true})
+	_, err := c.command(operations.LinkRequest{Op: "alter", Mode: "forwarding"})
 	wantError(t, err, "a readable link cannot begin to forward")
 }
 
@@ -333,7 +333,7 @@ func TestNodeForwardsNothingBeforeTheACLsAreCopied(t *testing.T) {
 	t.Parallel()
 	source, proxies := startBehindProxies(t, embedded.Options{Nodes: 1, Config: allowByDefault.Config, Topics: map[string]int{topic: 1}}, "PLAINTEXT")
 	standby := startWith(t, allowByDefault)
-	standby.forwardTo(&cli.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}})
+	standby.forwardTo(&operations.LinkAccess{Bootstrap: []string{proxies[0].Addr().String()}})
 	standby.whileDown(func() {
 		proxies[0].rejectsConfigs.Store(true) // so the link's sync fails before it reaches the ACLs
 		_, err := source.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:*").Clusters().Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral))
@@ -366,6 +366,6 @@ func TestRestartedNodeTakesNoForwardedWriteForDirect(t *testing.T) {
 	standby.produce(standby.client(), "a=1")
 	standby.awaitLog("a=1")
 	standby.whileDown(func() {})
-	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch"})
+	_, err := standby.commandWhenReady(operations.LinkRequest{Op: "switch"})
 	must(t, err)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -46,15 +46,15 @@ func TestReadGroupConfigs(t *testing.T) {
 	denied := configSource{1, 1, kafkaproto.ErrGroupAuthorizationFailed.Num}
 	for name, c := range map[string]struct {
 		source   configSource
-		settings cli.LinkSettings
+		settings operations.LinkSettings
 		want     string
 	}{
 		"Kafka 3.9":    {want: "map[] <nil>"},
 		"Kafka 4.0":    {source: configSource{1, 0, 0}, want: all},
 		"Kafka 4.1":    {source: configSource{1, 1, 0}, want: all},
-		"partial link": {configSource{1, 1, 0}, cli.LinkSettings{Rename: "eu."}, "map[g:map[set:1]] <nil>"},
+		"partial link": {configSource{1, 1, 0}, operations.LinkSettings{Rename: "eu."}, "map[g:map[set:1]] <nil>"},
 		"missing ACL":  {source: denied, want: "--operation DescribeConfigs --group g"},
-		"skipped":      {denied, cli.LinkSettings{Skip: []string{"group-configs"}}, "map[] <nil>"},
+		"skipped":      {denied, operations.LinkSettings{Skip: []string{"group-configs"}}, "map[] <nil>"},
 	} {
 		s, err := newSettings(c.settings)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -181,15 +181,15 @@ func (c *cluster) compactTo(want string) {
 	})
 }
 
-func (c *cluster) command(r cli.LinkRequest) (*cli.LinkAnswer, error) {
+func (c *cluster) command(r operations.LinkRequest) (*operations.LinkAnswer, error) {
 	r.Name = "link"
 	r.MaxLag = 100_000
 	r.HoldMillis = 20_000
-	return cli.AskLink(c.context(), cli.Target{Bootstrap: c.Addrs(), Timeout: timeout}, r)
+	return operations.AskLink(c.context(), operations.Target{Bootstrap: c.Addrs(), Timeout: timeout}, r)
 }
 
 // commandWhenReady repeats a command only while the mirrors are slow to start.
-func (c *cluster) commandWhenReady(r cli.LinkRequest) (resp *cli.LinkAnswer, err error) {
+func (c *cluster) commandWhenReady(r operations.LinkRequest) (resp *operations.LinkAnswer, err error) {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
 		resp, err = c.command(r)
@@ -203,11 +203,13 @@ func (c *cluster) commandWhenReady(r cli.LinkRequest) (resp *cli.LinkAnswer, err
 	return resp, err
 }
 
-func (c *cluster) access() *cli.LinkAccess { return &cli.LinkAccess{Bootstrap: c.Addrs()} }
+func (c *cluster) access() *operations.LinkAccess {
+	return &operations.LinkAccess{Bootstrap: c.Addrs()}
+}
 
-func (c *cluster) linkTo(source *cluster, settings cli.LinkSettings) {
+func (c *cluster) linkTo(source *cluster, settings operations.LinkSettings) {
 	c.t.Helper()
-	r := cli.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true}
+	r := operations.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true}
 	if !settings.Readable {
 		r.Mode = "standby"
 	}
@@ -217,7 +219,7 @@ func (c *cluster) linkTo(source *cluster, settings cli.LinkSettings) {
 
 func (c *cluster) pairWith(source *cluster) {
 	c.t.Helper()
-	_, err := c.command(cli.LinkRequest{Op: "create", Source: source.access(), Back: c.access()})
+	_, err := c.command(operations.LinkRequest{Op: "create", Source: source.access(), Back: c.access()})
 	must(c.t, err)
 }
 
@@ -225,7 +227,7 @@ func (c *cluster) pairWith(source *cluster) {
 func (c *cluster) switchover() {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
-		_, err := c.command(cli.LinkRequest{Op: "switch"})
+		_, err := c.command(operations.LinkRequest{Op: "switch"})
 		if err != nil && c.describes("State:leading") == nil {
 			return nil
 		}
@@ -234,7 +236,7 @@ func (c *cluster) switchover() {
 }
 
 func (c *cluster) describes(text string) error {
-	resp, err := c.command(cli.LinkRequest{Op: "describe"})
+	resp, err := c.command(operations.LinkRequest{Op: "describe"})
 	if got := fmt.Sprintf("%+v", resp); err == nil && !strings.Contains(got, text) {
 		return fmt.Errorf("no %q in %s", text, got)
 	}

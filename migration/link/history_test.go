@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -27,7 +27,7 @@ func failOver(east *cluster, copied string, abandoned func()) (west *cluster) {
 		abandoned()
 		east.Node(1).Kill()
 	})
-	_, err := west.command(cli.LinkRequest{Op: "promote"})
+	_, err := west.command(operations.LinkRequest{Op: "promote"})
 	must(t, err)
 	return west
 }
@@ -42,7 +42,7 @@ func (c *cluster) rejoin() {
 func (c *cluster) copyAgain(fault string) {
 	c.t.Helper()
 	c.awaitDescribed(fault)
-	if _, err := c.command(cli.LinkRequest{Op: "switch"}); err == nil || !strings.Contains(err.Error(), fault) {
+	if _, err := c.command(operations.LinkRequest{Op: "switch"}); err == nil || !strings.Contains(err.Error(), fault) {
 		c.t.Fatalf("switch: %v, want %q", err, fault)
 	}
 	_, err := c.admin.DeleteTopic(c.context(), topic)
@@ -146,7 +146,7 @@ func TestSourceFromSnapshotStopsMirror(t *testing.T) {
 			source.whileDown(func() { must(t, os.CopyFS(snapshot, os.DirFS(disk))) })
 			source.produce(source.client(), "b=1 c=1")
 			mirror := startCluster(t, 1)
-			mirror.linkTo(source, cli.LinkSettings{Readable: true})
+			mirror.linkTo(source, operations.LinkSettings{Readable: true})
 			mirror.awaitLog("a=1 b=1 c=1")
 			mirror.whileDown(func() {
 				source.whileDown(func() { must(t, errors.Join(os.RemoveAll(disk), os.CopyFS(disk, os.DirFS(snapshot)))) })
@@ -176,7 +176,7 @@ func TestRewrittenMarkerBeforeTruncationStopsMirror(t *testing.T) {
 	write(kgo.TryCommit)
 	source.produce(source.client(), "b=1")
 	mirror := startCluster(t, 1)
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitCommitted("a=1 common b=1")
 	mirror.whileDown(func() {
 		source.whileDown(func() { must(t, errors.Join(os.RemoveAll(disk), os.CopyFS(disk, os.DirFS(snapshot)))) })

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -26,7 +26,7 @@ import (
 // hostedSource is one node. Links reach it through a proxy that edits its responses.
 type hostedSource struct {
 	*cluster
-	access *cli.LinkAccess
+	access *operations.LinkAccess
 	edit   atomic.Pointer[func(kmsg.Response)]
 }
 
@@ -37,7 +37,7 @@ func startHosted(t *testing.T) *hostedSource {
 	c, address := startWithListener(t, embedded.Options{Topics: map[string]int{topic: 1, "stays": 1}}, proxy.Addr().String())
 	c.local = c.client()
 	c.admin = kadm.NewClient(c.local)
-	h := &hostedSource{cluster: c, access: &cli.LinkAccess{Bootstrap: []string{proxy.Addr().String()}}}
+	h := &hostedSource{cluster: c, access: &operations.LinkAccess{Bootstrap: []string{proxy.Addr().String()}}}
 	h.respond(func(kmsg.Response) {})
 	go func() {
 		for client, err := proxy.Accept(); err == nil; client, err = proxy.Accept() {
@@ -118,7 +118,7 @@ func TestForwardingIsRejectedIfTheSourceHidesInternalTopics(t *testing.T) {
 	t.Parallel()
 	source, standby := startHosted(t), startCluster(t, 1)
 	source.respond(hideInternalTopics)
-	create := cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access, DryRun: true}
+	create := operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access, DryRun: true}
 	standby.accepts(create) // the source has not created them yet
 
 	source.produce(source.local, "a=1 b=2")
@@ -130,8 +130,8 @@ func TestForwardingIsRejectedIfTheSourceHidesInternalTopics(t *testing.T) {
 	_, err = standby.command(create)
 	wantError(t, err, "hides __consumer_offsets and __transaction_state")
 
-	standby.accepts(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access})
-	_, err = standby.command(cli.LinkRequest{Op: "alter", Mode: "forwarding"})
+	standby.accepts(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access})
+	_, err = standby.command(operations.LinkRequest{Op: "alter", Mode: "forwarding"})
 	wantError(t, err, "the source hides")
 	standby.switchover()
 	standby.awaitOffset("readers", 1)
@@ -157,7 +157,7 @@ func TestExistingLinkReportsHiddenInternalTopics(t *testing.T) {
 			standby.awaitDescribed("the source hides __consumer_offsets")
 			must(t, standby.describes("HidesInternalTopics:true"))
 			for _, dryRun := range []bool{true, false} {
-				_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true, DryRun: dryRun})
+				_, err := standby.commandWhenReady(operations.LinkRequest{Op: "switch", Force: true, DryRun: dryRun})
 				wantError(t, err, "`streambus link delete link --delete-mirrors`, and create the link with --mode standby")
 			}
 			source.respond(func(kmsg.Response) {})
@@ -174,7 +174,7 @@ func TestSwitchComparesOffsetFetchWithTheMirror(t *testing.T) {
 			source, standby := startHosted(t), startCluster(t, 1)
 			source.commit("readers", 0)
 			source.commit("others", 0)
-			create := cli.LinkRequest{Op: "create", Mode: mode, Source: source.access}
+			create := operations.LinkRequest{Op: "create", Mode: mode, Source: source.access}
 			if mode == "paired" {
 				create.Back = standby.access()
 			}
@@ -186,7 +186,7 @@ func TestSwitchComparesOffsetFetchWithTheMirror(t *testing.T) {
 			}))
 			const differs = "the mirror of __consumer_offsets lacks, for the groups readers, which"
 			standby.awaitSwitchRejected(differs)
-			_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch", DryRun: true})
+			_, err := standby.commandWhenReady(operations.LinkRequest{Op: "switch", DryRun: true})
 			wantError(t, err, differs)
 
 			source.respond(editOffsets(func(g *kmsg.OffsetFetchResponseGroup) { g.ErrorCode = kerr.GroupAuthorizationFailed.Code }))
@@ -201,7 +201,7 @@ func TestSwitchComparesOffsetFetchWithTheMirror(t *testing.T) {
 
 // comparesOffsets returns the objections of a dry run that concern the groups' offsets. It disregards direct clients.
 func (c *cluster) comparesOffsets() error {
-	resp, err := c.commandWhenReady(cli.LinkRequest{Op: "switch", DryRun: true, Force: true})
+	resp, err := c.commandWhenReady(operations.LinkRequest{Op: "switch", DryRun: true, Force: true})
 	if err == nil && slices.ContainsFunc(resp.Notes, offsetsObjection.MatchString) {
 		err = fmt.Errorf("%q", resp.Notes)
 	}
@@ -221,7 +221,7 @@ func TestOffsetComparisonToleratesChangesAndExcludedTopics(t *testing.T) {
 	source.commit("idle", 5)
 	source.commit("busy", 0)
 	must(t, commit("excluded", "stays", 1))
-	standby.accepts(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access, Settings: cli.LinkSettings{ExcludeTopics: "stays"}})
+	standby.accepts(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access, Settings: operations.LinkSettings{ExcludeTopics: "stays"}})
 	testwait.NoError(t, standby.comparesOffsets)
 
 	source.commit("expiring", 1)
@@ -257,7 +257,7 @@ func TestSourceWithOldFetchVersionGetsARemedy(t *testing.T) {
 			}
 		}
 	})
-	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access})
+	_, err := standby.command(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access})
 	wantError(t, err, "Fetch only up to version 12")
 	wantError(t, err, "MirrorMaker 2")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/badbatch"
 	"github.com/streambus/streambus/kafkaproto"
@@ -20,7 +20,7 @@ import (
 )
 
 func TestPartialLinkGrantsAccessOnlyToMirrors(t *testing.T) {
-	s, err := newSettings(cli.LinkSettings{Rename: "eu.", Groups: "billing|audit"})
+	s, err := newSettings(operations.LinkSettings{Rename: "eu.", Groups: "billing|audit"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestUnreadableBatchIsSavedWholeAsALostRecord(t *testing.T) {
 
 // The Service has no dependencies, so it panics if it executes any request.
 func FuzzUnauthorizedRequestsDoNothing(f *testing.F) {
-	for op := range operations() {
+	for op := range operationsByName() {
 		f.Add([]byte(`{"op":"` + op + `","name":"l","source":{"password":"secret"}}`))
 	}
 	f.Add([]byte(`{"op":"secret`))

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -30,9 +31,9 @@ func containsAll(got any, texts []string) (err error) {
 }
 
 // accepts repeats a command until it succeeds. Its response must have the texts.
-func (c *cluster) accepts(r cli.LinkRequest, texts ...string) {
+func (c *cluster) accepts(r operations.LinkRequest, texts ...string) {
 	c.t.Helper()
-	var resp *cli.LinkAnswer
+	var resp *operations.LinkAnswer
 	testwait.NoError(c.t, func() (err error) {
 		resp, err = c.command(r)
 		return err
@@ -41,7 +42,7 @@ func (c *cluster) accepts(r cli.LinkRequest, texts ...string) {
 }
 
 // rejects repeats a command until its error has the texts. It must never succeed.
-func (c *cluster) rejects(r cli.LinkRequest, texts ...string) {
+func (c *cluster) rejects(r operations.LinkRequest, texts ...string) {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
 		resp, err := c.command(r)
@@ -67,30 +68,30 @@ func startWithAuthorizer(t *testing.T) *cluster {
 func startMigration(t *testing.T) (source, standby *cluster) {
 	source = startSource(t)
 	standby = startCluster(t, 1)
-	standby.linkTo(source, cli.LinkSettings{})
+	standby.linkTo(source, operations.LinkSettings{})
 	return source, standby
 }
 
 var (
-	switchLink = cli.LinkRequest{Op: "switch"}
-	saveLink   = cli.LinkRequest{Op: "save"}
-	deleteLink = cli.LinkRequest{Op: "delete"}
+	switchLink = operations.LinkRequest{Op: "switch"}
+	saveLink   = operations.LinkRequest{Op: "save"}
+	deleteLink = operations.LinkRequest{Op: "delete"}
 )
 
 func TestEditsKeepModeAndOtherSettings(t *testing.T) {
 	t.Parallel()
 	source, standby := startMigration(t)
-	standby.accepts(cli.LinkRequest{Op: "create", Force: true, Source: source.access(), Settings: cli.LinkSettings{ExcludeTopics: "probe"}},
+	standby.accepts(operations.LinkRequest{Op: "create", Force: true, Source: source.access(), Settings: operations.LinkSettings{ExcludeTopics: "probe"}},
 		"(standby)", "--exclude-topics changes from unset to probe")
-	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"bandwidth"}, Settings: cli.LinkSettings{Bandwidth: 50_000}}, "(standby)")
+	standby.accepts(operations.LinkRequest{Op: "alter", Changed: []string{"bandwidth"}, Settings: operations.LinkSettings{Bandwidth: 50_000}}, "(standby)")
 	must(t, errors.Join(standby.describes("ExcludeTopics:probe"), standby.describes("Bandwidth:50000")))
 	standby.produce(standby.client(), "a=redirected")
 	source.awaitLog("a=redirected")
 
-	standby.rejects(cli.LinkRequest{Op: "alter", Mode: "other"}, "--mode takes")
-	standby.rejects(cli.LinkRequest{Op: "alter", Changed: []string{"readable"}}, "no setting")
-	standby.accepts(cli.LinkRequest{Op: "alter", Mode: "readable"}, "from standby to readable", "twice", "only the ACLs of its mirrors")
-	standby.accepts(cli.LinkRequest{Op: "create", Force: true, Source: source.access()}, "(readable)", "--bandwidth changes from 50000 to unset")
+	standby.rejects(operations.LinkRequest{Op: "alter", Mode: "other"}, "--mode takes")
+	standby.rejects(operations.LinkRequest{Op: "alter", Changed: []string{"readable"}}, "no setting")
+	standby.accepts(operations.LinkRequest{Op: "alter", Mode: "readable"}, "from standby to readable", "twice", "only the ACLs of its mirrors")
+	standby.accepts(operations.LinkRequest{Op: "create", Force: true, Source: source.access()}, "(readable)", "--bandwidth changes from 50000 to unset")
 }
 
 func TestStandbyExcludesTopicsAndKeepsACLs(t *testing.T) {
@@ -102,11 +103,11 @@ func TestStandbyExcludesTopicsAndKeepsACLs(t *testing.T) {
 		Allow("User:shop").AllowHosts("*").Operations(kadm.OpAll)
 	_, err := source.admin.CreateACLs(t.Context(), acls)
 	must(t, err)
-	standby.accepts(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), Settings: cli.LinkSettings{ExcludeGroups: "probe"}})
+	standby.accepts(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), Settings: operations.LinkSettings{ExcludeGroups: "probe"}})
 	_, err = source.admin.DeleteTopic(t.Context(), "gone")
 	must(t, err)
 
-	exclude := cli.LinkRequest{Op: "alter", Changed: []string{"exclude-topics"}, Settings: cli.LinkSettings{ExcludeTopics: "probe|gone"}}
+	exclude := operations.LinkRequest{Op: "alter", Changed: []string{"exclude-topics"}, Settings: operations.LinkSettings{ExcludeTopics: "probe|gone"}}
 	standby.rejects(exclude, "--delete-mirrors")
 	exclude.DeleteMirrors = true
 	standby.rejects(exclude, "no longer has the topic of mirror gone")
@@ -127,7 +128,7 @@ func TestDryRunListsAllObjections(t *testing.T) {
 	t.Parallel()
 	source := startWithAuthorizer(t)
 	source.createTopics(topic)
-	startSource(t).rejects(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), DryRun: true},
+	startSource(t).rejects(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access(), DryRun: true},
 		"3 objections", "topics of its own", "exists here with other content", "has no authorizer")
 }
 
@@ -166,10 +167,10 @@ func TestSwitchNamesGroupMembers(t *testing.T) {
 		standby.awaitRemaining(text)
 	}
 	standby.rejects(switchLink, want...)
-	standby.accepts(cli.LinkRequest{Op: "switch", Force: true, DryRun: true}, "warning: group billing")
+	standby.accepts(operations.LinkRequest{Op: "switch", Force: true, DryRun: true}, "warning: group billing")
 
 	classic.Close()
-	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"exclude-groups"}, Settings: cli.LinkSettings{ExcludeGroups: "modern|counts|workers"}})
+	standby.accepts(operations.LinkRequest{Op: "alter", Changed: []string{"exclude-groups"}, Settings: operations.LinkSettings{ExcludeGroups: "modern|counts|workers"}})
 	standby.awaitRemaining("nothing remains")
 	standby.accepts(switchLink)
 	standby.rejects(switchLink, "is complete")
@@ -179,7 +180,7 @@ func (c *cluster) awaitRemaining(text string) {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
 		var out strings.Builder
-		resp, err := c.command(cli.LinkRequest{Op: "describe"})
+		resp, err := c.command(operations.LinkRequest{Op: "describe"})
 		if err == nil {
 			err = cli.WriteLinkResponse(&out, resp)
 		}
@@ -194,7 +195,7 @@ func TestSwitchNamesClientsWithoutMembership(t *testing.T) {
 	standby.awaitDescribed("Partitions:1 Stalled:0")
 	source.beginTransaction("a=1")
 	standby.awaitRemaining("transactional id writer")
-	standby.rejects(cli.LinkRequest{Op: "switch", IdleMillis: time.Hour.Milliseconds(), Force: true}, "--idle", "transactional id writer")
+	standby.rejects(operations.LinkRequest{Op: "switch", IdleMillis: time.Hour.Milliseconds(), Force: true}, "--idle", "transactional id writer")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var committer sync.WaitGroup
@@ -207,7 +208,7 @@ func TestSwitchNamesClientsWithoutMembership(t *testing.T) {
 		}
 	})
 	testwait.NoError(t, func() error {
-		_, err := standby.command(cli.LinkRequest{Op: "switch", DryRun: true})
+		_, err := standby.command(operations.LinkRequest{Op: "switch", DryRun: true})
 		return containsAll(err, []string{"still committing offsets at the source (flink)"})
 	})
 }
@@ -221,12 +222,12 @@ func TestSwitchHandsOverDeletionsAndNamesOmittedConfigs(t *testing.T) {
 	source.commit("kept", 1)
 	source.setShareOffset("retired", 1)
 	source.setShareOffset("workers", 1)
-	standby.linkTo(source, cli.LinkSettings{})
-	standby.accepts(cli.LinkRequest{Op: "switch", DryRun: true})
+	standby.linkTo(source, operations.LinkSettings{})
+	standby.accepts(operations.LinkRequest{Op: "switch", DryRun: true})
 	standby.awaitOffset("reset", 1)
 	deleted, err := source.admin.DeleteGroups(t.Context(), "reset", "retired")
 	must(t, errors.Join(err, deleted.Error()))
-	standby.accepts(cli.LinkRequest{Op: "switch", DryRun: true}, "of the groups reset, retired")
+	standby.accepts(operations.LinkRequest{Op: "switch", DryRun: true}, "of the groups reset, retired")
 	standby.awaitOffset("reset", 1)
 	standby.accepts(switchLink, "leader.replication.throttled.replicas of events is not copied")
 	standby.awaitOffset("kept", 1)
@@ -237,12 +238,12 @@ func TestSwitchHandsOverDeletionsAndNamesOmittedConfigs(t *testing.T) {
 }
 
 // importUsers returns the request for files of some age. Each word is NAME=SALT.
-func importUsers(age time.Duration, words string) cli.LinkRequest {
-	r := cli.LinkRequest{Op: "users", UsersAsOf: time.Now().Add(-age).UnixMilli()}
+func importUsers(age time.Duration, words string) operations.LinkRequest {
+	r := operations.LinkRequest{Op: "users", UsersAsOf: time.Now().Add(-age).UnixMilli()}
 	for word := range strings.FieldsSeq(words) {
 		name, salt, _ := strings.Cut(word, "=")
 		key := fmt.Appendf(nil, "%32s", salt)
-		r.Users = append(r.Users, cli.LinkUser{Name: name, Mechanism: 1, Iterations: 4096 + int32(len(salt)), Salt: []byte(salt), StoredKey: key, ServerKey: key})
+		r.Users = append(r.Users, operations.LinkUser{Name: name, Mechanism: 1, Iterations: 4096 + int32(len(salt)), Salt: []byte(salt), StoredKey: key, ServerKey: key})
 	}
 	return r
 }
@@ -252,7 +253,7 @@ func TestSwitchRejectsStaleUsers(t *testing.T) {
 	source := startSource(t)
 	standby := startCluster(t, 1)
 	standby.accepts(importUsers(0, "operator=x"))
-	standby.linkTo(source, cli.LinkSettings{})
+	standby.linkTo(source, operations.LinkSettings{})
 	source.accepts(importUsers(0, "kept=x rotated=newer added=x"))
 	snapshot := importUsers(0, "kept=x rotated=old deleted=x")
 	snapshot.UsersAsOf = 0
@@ -261,7 +262,7 @@ func TestSwitchRejectsStaleUsers(t *testing.T) {
 
 	standby.accepts(importUsers(48*time.Hour, "kept=x rotated=newer added=x"), "deleted loses")
 	standby.accepts(importUsers(0, "added=x operator=other"), "the source still has them", "operator keeps")
-	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"replicas"}, Settings: cli.LinkSettings{Replicas: 1}})
+	standby.accepts(operations.LinkRequest{Op: "alter", Changed: []string{"replicas"}, Settings: operations.LinkSettings{Replicas: 1}})
 	standby.rejects(switchLink, "passwords are 48h")
 	standby.rejects(snapshot, "may be older")
 
@@ -295,7 +296,7 @@ func TestLateWritesBlockDeletionUntilSaved(t *testing.T) {
 	standby.whileDown(func() {})
 	standby.awaitDescribed("LateWrites:true")
 	source.whileDown(func() { standby.rejects(deleteLink, "in events, new", "cannot check") })
-	standby.accepts(cli.LinkRequest{Op: "save", DryRun: true}, "2 records of events-0")
+	standby.accepts(operations.LinkRequest{Op: "save", DryRun: true}, "2 records of events-0")
 	standby.rejects(deleteLink, "late writes")
 	standby.accepts(saveLink)
 	source.produce(source.local, "f=later")
@@ -342,7 +343,7 @@ func TestAbortsAndRetiredSourceDoNotBlockDeletion(t *testing.T) {
 		must(t, writer.EndTransaction(t.Context(), kgo.TryAbort))
 		log += " MARKER"
 		source.awaitLog(log)
-		standby.accepts(cli.LinkRequest{Op: "delete", DryRun: true})
+		standby.accepts(operations.LinkRequest{Op: "delete", DryRun: true})
 	}
 	must(t, source.Node(1).Stop(source.context()))
 	standby.accepts(deleteLink, "warning: cannot check")
@@ -372,16 +373,16 @@ func TestExpiredLateWritesAreReported(t *testing.T) {
 	_, err := source.admin.DeleteRecords(t.Context(), offsetAt(1))
 	must(t, err)
 	standby.rejects(deleteLink, "late writes")
-	standby.accepts(cli.LinkRequest{Op: "save", DryRun: true}, "already deleted up to 1 late records")
-	standby.accepts(cli.LinkRequest{Op: "delete", IgnoreLateWrites: true}, "warning:")
+	standby.accepts(operations.LinkRequest{Op: "save", DryRun: true}, "already deleted up to 1 late records")
+	standby.accepts(operations.LinkRequest{Op: "delete", IgnoreLateWrites: true}, "warning:")
 }
 
 func TestLateWritesAreNotForgotten(t *testing.T) {
 	t.Parallel()
 	source, standby := startMigration(t)
-	standby.linkTo(source, cli.LinkSettings{ExcludeTopics: topic}) // its mirror stays
+	standby.linkTo(source, operations.LinkSettings{ExcludeTopics: topic}) // its mirror stays
 	standby.accepts(switchLink)
-	standby.rejects(cli.LinkRequest{Op: "create", Force: true, Source: source.access()}, "topics that it watches")
+	standby.rejects(operations.LinkRequest{Op: "create", Force: true, Source: source.access()}, "topics that it watches")
 	source.produce(source.local, "a=late")
 	standby.awaitDescribed("LateWrites:true")
 	_, err := source.admin.DeleteTopic(t.Context(), topic)
@@ -406,9 +407,9 @@ func TestHiddenTopicsBlockSwitchAndDeletion(t *testing.T) {
 	must(t, source.local.ProduceSync(t.Context(), &kgo.Record{Topic: "payroll"}).FirstErr())
 	hide("payroll")
 	standby := startWithAuthorizer(t)
-	standby.accepts(cli.LinkRequest{Op: "create", Mode: "standby", Source: source.access()}, "not copied (payroll)")
+	standby.accepts(operations.LinkRequest{Op: "create", Mode: "standby", Source: source.access()}, "not copied (payroll)")
 	standby.rejects(switchLink, "not copied (payroll)")
-	standby.accepts(cli.LinkRequest{Op: "alter", Changed: []string{"exclude-topics"}, Settings: cli.LinkSettings{ExcludeTopics: "payroll"}})
+	standby.accepts(operations.LinkRequest{Op: "alter", Changed: []string{"exclude-topics"}, Settings: operations.LinkSettings{ExcludeTopics: "payroll"}})
 	standby.accepts(switchLink)
 
 	acl := hide(topic)
@@ -421,7 +422,7 @@ func TestHiddenTopicsBlockSwitchAndDeletion(t *testing.T) {
 func TestNewLinkNeedsAMode(t *testing.T) {
 	t.Parallel()
 	source, c := startSource(t), startCluster(t, 1)
-	for _, settings := range []cli.LinkSettings{{}, {Topics: topic}} {
-		c.rejects(cli.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true}, "--mode readable:", "--mode standby:", "--mode forwarding:", "--back ADDRESS:")
+	for _, settings := range []operations.LinkSettings{{}, {Topics: topic}} {
+		c.rejects(operations.LinkRequest{Op: "create", Source: source.access(), Settings: settings, Force: true}, "--mode readable:", "--mode standby:", "--mode forwarding:", "--back ADDRESS:")
 	}
 }

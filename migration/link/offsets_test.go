@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 )
 
@@ -21,7 +21,7 @@ func TestReadableLinkKeepsTheCommitsOfLocalConsumers(t *testing.T) {
 	source, mirror := startSource(t), startCluster(t, 1)
 	source.produce(source.local, numbered(0, 10))
 	source.commit("both", 1)
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitOffset("both", 1)
 	mirror.commit("both", 2)
 	mirror.whileDown(func() {
@@ -57,7 +57,7 @@ func TestReadableLinkKeepsTheStartOffsetOfALocalShareGroup(t *testing.T) {
 	t.Parallel()
 	source, mirror := startSource(t), startCluster(t, 1)
 	source.produce(source.local, numbered(0, 10))
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitLog(numbered(0, 10))
 	mirror.setShareOffset("workers", 1)
 	for _, epoch := range []int32{0, -1} {
@@ -93,7 +93,7 @@ func TestCopyKeepsTheCommitsOfConsumersAtTheSource(t *testing.T) {
 
 	_, err := source.admin.DeleteGroup(t.Context(), "both")
 	must(t, err)
-	c.back(cli.LinkRequest{}, "keep their offsets there: early, nightly")
+	c.back(operations.LinkRequest{}, "keep their offsets there: early, nightly")
 	for group, at := range map[string]int64{"early": 5, "nightly": 6, "both": 4, "rewound": 1} {
 		source.awaitOffset(group, at)
 	}
@@ -124,7 +124,7 @@ func TestReturnRecreatesNoGroupWhoseOffsetsItCannotRestore(t *testing.T) {
 	offsets.AddOffset("stayed", 0, 7, -1)
 	must(t, source.admin.CommitAllOffsets(t.Context(), "readers", offsets))
 	c := startCluster(t, 1)
-	c.linkTo(source, cli.LinkSettings{ExcludeTopics: "stayed", Skip: []string{"acls"}})
+	c.linkTo(source, operations.LinkSettings{ExcludeTopics: "stayed", Skip: []string{"acls"}})
 	c.switchover()
 
 	source.addACL(allowRead("resident", "stayed")) // which ends the default for the link's user
@@ -133,7 +133,7 @@ func TestReturnRecreatesNoGroupWhoseOffsetsItCannotRestore(t *testing.T) {
 	c.objectsToBack("--operation Read --topic stayed")
 	c.produce(c.local, "accepted=1")
 	source.addACL(allowRead("ANONYMOUS", "stayed"))
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 	stored, err := source.admin.FetchOffsets(t.Context(), "readers")
 	must(t, errors.Join(err, equal(stored["stayed"][0].At, 7)))
 }
@@ -152,7 +152,7 @@ func TestReturnedOffsetsAgeFromTheReturn(t *testing.T) {
 	_, err := c.admin.DeleteTopic(t.Context(), "retired")
 	must(t, err)
 	c.commit("readers", 1)
-	c.back(cli.LinkRequest{})
+	c.back(operations.LinkRequest{})
 
 	listed, err := source.admin.ListGroups(t.Context())
 	must(t, errors.Join(err, equal(listed["readers"].ProtocolType, "")))
@@ -179,7 +179,7 @@ func TestCancelRestoresTheOffsetsOfAGroupThatTheReturnHasDeleted(t *testing.T) {
 	deleted, err := source.admin.DeleteGroup(t.Context(), "readers") // as if the commit after its renewal had failed
 	must(t, errors.Join(err, deleted.Err))
 
-	c.back(cli.LinkRequest{Cancel: true})
+	c.back(operations.LinkRequest{Cancel: true})
 	stored, err := source.admin.FetchOffsets(t.Context(), "readers")
 	must(t, errors.Join(err, equal(stored["retired"][0].At, 7)))
 }
@@ -199,7 +199,7 @@ func TestOffsetsFollowWithoutAFormerBroker(t *testing.T) {
 	}()
 	source := startSource(t)
 	c, _ := startSwitched(source, embedded.Options{})
-	c.accepts(cli.LinkRequest{Op: "alter", Source: &cli.LinkAccess{Bootstrap: append(source.Addrs(), former.Addr().String())}})
+	c.accepts(operations.LinkRequest{Op: "alter", Source: &operations.LinkAccess{Bootstrap: append(source.Addrs(), former.Addr().String())}})
 	c.startCopying()
 	c.commit("readers", 0)
 	source.awaitOffset("readers", 0)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -25,7 +25,7 @@ func TestMissedTombstoneStopsMirrorUntilCopiedAgain(t *testing.T) {
 	mirror := startCluster(t, 1)
 	source.produce(source.local, "a=1 b=1")
 	source.commit("readers", 2)
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitLog("a=1 b=1")
 	mirror.whileDown(func() {
 		source.produce(source.local, "a c=1")
@@ -34,7 +34,7 @@ func TestMissedTombstoneStopsMirrorUntilCopiedAgain(t *testing.T) {
 	mirror.awaitDescribed("Stopped:1")
 	mirror.whileDown(func() {})
 	mirror.awaitDescribed("Stopped:1")
-	if _, err := mirror.command(cli.LinkRequest{Op: "switch"}); err == nil || !strings.Contains(err.Error(), "tombstone for the key at offset 0") {
+	if _, err := mirror.command(operations.LinkRequest{Op: "switch"}); err == nil || !strings.Contains(err.Error(), "tombstone for the key at offset 0") {
 		t.Fatalf("switch: %v", err)
 	}
 	mirror.awaitLog("a=1 b=1")
@@ -54,7 +54,7 @@ func TestMissedAbortMarkerStopsMirror(t *testing.T) {
 	mirror := startCluster(t, 1)
 	source.produce(source.local, "a=1")
 	writer := source.beginTransaction("b=aborted")
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitLog("a=1 b=aborted")
 	mirror.whileDown(func() {
 		must(t, writer.EndTransaction(source.context(), kgo.TryAbort))
@@ -78,7 +78,7 @@ func TestMirrorContinuesAcrossHarmlessGaps(t *testing.T) {
 			source := startCompactedSource(t, retention)
 			mirror := startCluster(t, 1)
 			source.produce(source.local, "a=1 b=1")
-			mirror.linkTo(source, cli.LinkSettings{Readable: true})
+			mirror.linkTo(source, operations.LinkSettings{Readable: true})
 			mirror.awaitLog("a=1 b=1")
 			mirror.whileDown(func() {
 				source.produce(source.local, c.written)
@@ -96,11 +96,11 @@ func TestSlowFirstCopyStopsOnEveryLeader(t *testing.T) {
 	source := startCompactedSource(t, "100")
 	mirror := startCluster(t, 3)
 	source.produce(source.local, "a="+strings.Repeat("x", 900_000)+" b=1")
-	mirror.linkTo(source, cli.LinkSettings{Readable: true, Replicas: 3, Bandwidth: 10_000})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true, Replicas: 3, Bandwidth: 10_000})
 	mirror.awaitDescribed("RecordsBehind:1 ")
 	source.produce(source.local, "a")
 	source.compactTo("b=1")
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitDescribed("Stopped:1")
 	var leader *embedded.Node
 	testwait.NoError(t, func() error {
@@ -114,7 +114,7 @@ func TestSlowFirstCopyStopsOnEveryLeader(t *testing.T) {
 func TestCompactedMirrorDeletionNeedsAllReplicas(t *testing.T) {
 	t.Parallel()
 	mirror := startCluster(t, 3)
-	mirror.linkTo(startCompactedSource(t, "100"), cli.LinkSettings{Readable: true, Replicas: 3})
+	mirror.linkTo(startCompactedSource(t, "100"), operations.LinkSettings{Readable: true, Replicas: 3})
 	must(t, mirror.Node(3).Stop(mirror.context()))
 	testwait.NoError(t, func() error { // a deletion that precedes the fencing succeeds, and the link creates the topic again
 		_, err := mirror.admin.DeleteTopic(mirror.context(), topic)
@@ -148,7 +148,7 @@ func TestRetentionOvertakesOpenTransaction(t *testing.T) {
 	source := startSource(t)
 	mirror := startCluster(t, 1)
 	writer := source.beginTransaction("a=aborted")
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	mirror.awaitLog("a=aborted")
 	mirror.whileDown(func() {
 		must(t, writer.EndTransaction(source.context(), kgo.TryAbort))
@@ -165,7 +165,7 @@ func TestMirrorDoesNotCompactUnderStaleConfig(t *testing.T) {
 	source := startCompactedSource(t, "86400000")
 	mirror := startCluster(t, 1)
 	awaitCleaner := mirror.watchCleaner()
-	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true})
 	source.produce(source.local, "a=1")
 	mirror.awaitLog("a=1")
 	source.produce(source.local, "a=2")

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
 // promotionPrints returns an error unless the promotion prints each text, ignoring column widths.
-func (c *cluster) promotionPrints(r cli.LinkRequest, texts ...string) (*cli.LinkAnswer, error) {
+func (c *cluster) promotionPrints(r operations.LinkRequest, texts ...string) (*operations.LinkAnswer, error) {
 	r.Op = "promote"
 	resp, err := c.command(r)
 	if err != nil {
@@ -30,7 +31,7 @@ func (c *cluster) promotionPrints(r cli.LinkRequest, texts ...string) (*cli.Link
 func TestPromotionReportsGroupLag(t *testing.T) {
 	t.Parallel()
 	for name, link := range map[string]func(mirror, source *cluster){
-		"one-way": func(mirror, source *cluster) { mirror.linkTo(source, cli.LinkSettings{}) },
+		"one-way": func(mirror, source *cluster) { mirror.linkTo(source, operations.LinkSettings{}) },
 		"paired":  (*cluster).pairWith,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +44,7 @@ func TestPromotionReportsGroupLag(t *testing.T) {
 			link(mirror, source)
 			want := []string{"exactly-once processing ends", "twice", "behind 1 2 ", "current 1 0 "}
 			testwait.NoError(t, func() error {
-				resp, err := mirror.promotionPrints(cli.LinkRequest{DryRun: true, Force: true}, want...)
+				resp, err := mirror.promotionPrints(operations.LinkRequest{DryRun: true, Force: true}, want...)
 				if err == nil && (resp.Groups[0].SecondsBehind <= 0 || resp.Groups[1].SecondsBehind <= 0) {
 					return fmt.Errorf("an age is unknown: %+v", resp.Groups)
 				}
@@ -54,10 +55,10 @@ func TestPromotionReportsGroupLag(t *testing.T) {
 			mirror.whileDown(func() { must(t, source.Node(1).Stop(source.context())) })
 			want = append(want, "behind 1 2 unknown", "current 1 0 unknown")
 			testwait.NoError(t, func() error {
-				_, err := mirror.promotionPrints(cli.LinkRequest{DryRun: true}, want...)
+				_, err := mirror.promotionPrints(operations.LinkRequest{DryRun: true}, want...)
 				return err
 			})
-			_, err := mirror.promotionPrints(cli.LinkRequest{}, want...)
+			_, err := mirror.promotionPrints(operations.LinkRequest{}, want...)
 			must(t, err)
 			mirror.awaitOffset("behind", 1)
 		})

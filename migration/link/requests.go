@@ -93,7 +93,7 @@ type operation struct {
 	serve func(*Service, context.Context, *request) (any, error)
 }
 
-func operations() map[string]operation {
+func operationsByName() map[string]operation {
 	const describe, alter, node = kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction
 	return map[string]operation{
 		"create":   {alter, (*Service).create},
@@ -160,7 +160,7 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 		DryRun   bool `json:"dry_run"`
 	}
 	err := json.Unmarshal(body, &head)
-	op, known := operations()[head.Op]
+	op, known := operationsByName()[head.Op]
 	if err != nil || !known {
 		return nil, errMalformed
 	}
@@ -215,7 +215,7 @@ func callNode[A any](ctx context.Context, s *source, id int32, op string, r requ
 	r.Op, r.Name, r.Index = op, s.opened.Name, s.Quorum.Image().LastIndex()
 	if id == s.NodeID {
 		var value any
-		value, err = operations()[op].serve(s.Service, ctx, &r)
+		value, err = operationsByName()[op].serve(s.Service, ctx, &r)
 		resp, _ = value.(A)
 	} else {
 		err = extension.Link.Do(ctx, s.Peers.Requestor(id, interbroker.LinksLane), r, &resp)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -69,13 +69,13 @@ func TestLiveSwitchFromDistantSourceWithManyPartitions(t *testing.T) {
 		must(t, do())
 		t.Logf("%s took %v", what, time.Since(began).Round(time.Millisecond))
 	}
-	command := func(r cli.LinkRequest) error {
+	command := func(r operations.LinkRequest) error {
 		resp, err := standby.commandWhenReady(r)
 		t.Logf("%s: %+v %v", r.Op, resp, err)
 		return err
 	}
 	timed("create", func() error {
-		return command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: &cli.LinkAccess{Bootstrap: []string{proxy.Addr().String()}}})
+		return command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: &operations.LinkAccess{Bootstrap: []string{proxy.Addr().String()}}})
 	})
 	writer := standby.client(kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	writeEverywhere := func() error {
@@ -89,8 +89,8 @@ func TestLiveSwitchFromDistantSourceWithManyPartitions(t *testing.T) {
 	}
 	testwait.NoError(t, writer.BeginTransaction)
 	timed("forwarded write", writeEverywhere)
-	testwait.NoError(t, func() error { return command(cli.LinkRequest{Op: "switch", DryRun: true}) })
-	timed("switch", func() error { return command(cli.LinkRequest{Op: "switch"}) })
+	testwait.NoError(t, func() error { return command(operations.LinkRequest{Op: "switch", DryRun: true}) })
+	timed("switch", func() error { return command(operations.LinkRequest{Op: "switch"}) })
 	timed("local write", writeEverywhere)
 	must(t, writer.EndTransaction(standby.context(), kgo.TryCommit))
 	consumer := standby.client(kgo.ConsumeRegex(), kgo.ConsumeTopics("^topic-"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -101,5 +101,5 @@ func TestLiveSwitchFromDistantSourceWithManyPartitions(t *testing.T) {
 	must(t, equal(read, 2*topics*partitions))
 
 	source.beginTransaction("") // adds an abort marker to every partition, which the link must read
-	timed("delete", func() error { return command(cli.LinkRequest{Op: "delete"}) })
+	timed("delete", func() error { return command(operations.LinkRequest{Op: "delete"}) })
 }

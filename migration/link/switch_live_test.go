@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -47,7 +47,7 @@ func startForwarding(source *cluster, o embedded.Options) (*cluster, *stepHooks)
 	hooks := &stepHooks{}
 	o.Logger = slog.New(hooks)
 	c := startWith(source.t, o)
-	_, err := c.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: cli.LinkSettings{Replicas: int16(o.Nodes)}})
+	_, err := c.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: operations.LinkSettings{Replicas: int16(o.Nodes)}})
 	must(c.t, err)
 	return c, hooks
 }
@@ -139,7 +139,7 @@ func TestLiveSwitchKeepsTransactionsAndMembers(t *testing.T) {
 	admin := kadm.NewClient(standby.client())
 	testwait.NoError(t, func() error { return admin.CommitAllOffsets(t.Context(), "other", offsetAt(1)) })
 	heartbeat := source.joinAlone()
-	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch"})
+	_, err := standby.commandWhenReady(operations.LinkRequest{Op: "switch"})
 	wantError(t, err, "group readers has members that use the source directly")
 	standby.awaitHeartbeat(heartbeat, nil)
 
@@ -153,7 +153,7 @@ func TestLiveSwitchKeepsTransactionsAndMembers(t *testing.T) {
 
 	source.beginTransaction("") // aborts the source's copy, which is no late write
 	source.awaitLog("a=before MARKER")
-	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "delete"})
+	_, err = standby.commandWhenReady(operations.LinkRequest{Op: "delete"})
 	must(t, err)
 }
 
@@ -164,7 +164,7 @@ func TestLiveSwitchFindsDirectProducers(t *testing.T) {
 	forwarded, direct := standby.client(kgo.DisableIdempotentWrite()), source.client(kgo.DisableIdempotentWrite())
 	standby.produce(forwarded, "a=forwarded")
 	hooks.after("sealed", func() { direct.ProduceSync(t.Context(), kgo.KeyStringRecord("b", "direct")) })
-	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch"})
+	_, err := standby.commandWhenReady(operations.LinkRequest{Op: "switch"})
 	wantError(t, err, "events-0 has grown at the source during the switch")
 	standby.produce(forwarded, "c=forwarded")
 	standby.awaitLog("a=forwarded b=direct c=forwarded")
@@ -173,11 +173,11 @@ func TestLiveSwitchFindsDirectProducers(t *testing.T) {
 	standby.awaitSwitchRejected("topic events")
 
 	hooks.after("verified", func() { direct.ProduceSync(t.Context(), kgo.KeyStringRecord("d", "late")) })
-	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
+	_, err = standby.commandWhenReady(operations.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
 	standby.produce(forwarded, "e=local")
 	standby.awaitLog("a=forwarded b=direct c=forwarded e=local")
-	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "delete"})
+	_, err = standby.commandWhenReady(operations.LinkRequest{Op: "delete"})
 	wantError(t, err, "events")
 }
 
@@ -198,7 +198,7 @@ func TestLiveSwitchObjectsToADirectTransactionUntilItEnds(t *testing.T) {
 	standby.awaitLog("a=direct")
 	standby.whileDown(func() {}) // the node forgets the recent write
 	standby.awaitSwitchRejected("not known to have been forwarded (transactional id writer)")
-	described, err := standby.command(cli.LinkRequest{Op: "describe"})
+	described, err := standby.command(operations.LinkRequest{Op: "describe"})
 	must(t, err)
 	must(t, equal(strings.Contains(fmt.Sprint(described.Links[0].Switch), "transactional id writer"), true))
 	must(t, writer.EndTransaction(source.context(), kgo.TryCommit))
@@ -218,13 +218,13 @@ func TestLiveSwitchBlamesNoProducerForWritesBeforeAFailover(t *testing.T) {
 func TestPromotionReportsForwardedWritesThatWereNotCopied(t *testing.T) {
 	t.Parallel()
 	source, standby := startSource(t), startCluster(t, 1)
-	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: cli.LinkSettings{Bandwidth: 10_000}})
+	_, err := standby.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: operations.LinkSettings{Bandwidth: 10_000}})
 	must(t, err)
 	producer := standby.client()
 	standby.produce(producer, "a="+strings.Repeat("1", 900_000)) // the link then waits for its bandwidth
 	standby.awaitLog("a=" + strings.Repeat("1", 900_000))
 	standby.produce(producer, "b=2 c=3 d=4")
-	resp, err := standby.command(cli.LinkRequest{Op: "promote", Force: true})
+	resp, err := standby.command(operations.LinkRequest{Op: "promote", Force: true})
 	must(t, err)
 	if notes := strings.Join(resp.Notes, "\n"); !strings.Contains(notes, "lack at least 3 records") || !strings.Contains(notes, "events-0 lacks at least offsets 1 to 3") {
 		t.Fatal(notes)
@@ -247,7 +247,7 @@ func TestLiveSwitchDiscardsResponsesAfterTheSeal(t *testing.T) {
 		}
 		received <- err
 	})
-	_, err := standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
+	_, err := standby.commandWhenReady(operations.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
 	if err := <-received; !errors.Is(err, rawconn.ErrClosed) {
 		t.Fatalf("got %v for a generation that only the source has, want a closed connection", err)
@@ -288,7 +288,7 @@ func killDuringLiveSwitch(t *testing.T, step string, node int) {
 		}
 	})
 	for hold := int64(1000); ctx.Err() == nil; hold = min(2*hold, 20_000) {
-		_, err := cli.AskLink(ctx, cli.Target{Bootstrap: standby.Addrs()[:1], Timeout: timeout}, cli.LinkRequest{Op: "switch", Name: "link", MaxLag: 100_000, HoldMillis: hold})
+		_, err := operations.AskLink(ctx, operations.Target{Bootstrap: standby.Addrs()[:1], Timeout: timeout}, operations.LinkRequest{Op: "switch", Name: "link", MaxLag: 100_000, HoldMillis: hold})
 		t.Log(err)
 		if _, waiting := hooks.byStep.Load(step); !waiting {
 			<-killed
@@ -314,7 +314,7 @@ func TestLiveSwitchNeedsEveryBroker(t *testing.T) {
 func (c *cluster) awaitSwitchRejected(reason string) {
 	c.t.Helper()
 	testwait.NoError(c.t, func() error {
-		_, err := c.command(cli.LinkRequest{Op: "switch"})
+		_, err := c.command(operations.LinkRequest{Op: "switch"})
 		if err == nil {
 			c.t.Fatalf("switched, want a rejection with %q", reason)
 		}
@@ -329,7 +329,7 @@ func TestLiveSwitchLeavesConsumersOfExcludedTopics(t *testing.T) {
 	t.Parallel()
 	source, hooks := startWith(t, embedded.Options{Topics: map[string]int{topic: 1, "stays": 1}}), &stepHooks{}
 	standby := startWith(t, embedded.Options{Logger: slog.New(hooks)})
-	_, err := standby.command(cli.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: cli.LinkSettings{ExcludeTopics: "stays"}})
+	_, err := standby.command(operations.LinkRequest{Op: "create", Mode: "forwarding", Source: source.access(), Settings: operations.LinkSettings{ExcludeTopics: "stays"}})
 	must(t, err)
 	commit := func(topics ...string) error {
 		var offsets kadm.Offsets
@@ -345,11 +345,11 @@ func TestLiveSwitchLeavesConsumersOfExcludedTopics(t *testing.T) {
 	must(t, <-committed)
 
 	testwait.NoError(t, func() error { // the cancelled switch has restarted the mirrors
-		_, err := standby.command(cli.LinkRequest{Op: "switch", Force: true, DryRun: true})
+		_, err := standby.command(operations.LinkRequest{Op: "switch", Force: true, DryRun: true})
 		return err
 	})
 	hooks.after("sealed", func() { committed <- commit("stays") })
-	_, err = standby.commandWhenReady(cli.LinkRequest{Op: "switch", Force: true})
+	_, err = standby.commandWhenReady(operations.LinkRequest{Op: "switch", Force: true})
 	must(t, err)
 	must(t, <-committed)
 	standby.awaitOffset("readers", 7)

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -85,7 +85,7 @@ func TestPromotionAbortsTransactionsAndKeepsLostRecords(t *testing.T) {
 		east.produce(east.local, "b=east")
 		must(t, east.Node(1).Stop(east.context()))
 	})
-	_, err := west.command(cli.LinkRequest{Op: "promote"})
+	_, err := west.command(operations.LinkRequest{Op: "promote"})
 	must(t, err)
 	west.produce(west.client(), "c=west")
 	must(t, east.Restart(east.context()))
@@ -118,7 +118,7 @@ func TestSwitchKeepsShareGroupBacklog(t *testing.T) {
 	mirror := startCluster(t, 1)
 	source.produce(source.local, "a=done b=done c=waiting")
 	source.setShareOffset("workers", 1)
-	mirror.linkTo(source, cli.LinkSettings{Readable: true, Rename: "eu."})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true, Rename: "eu."})
 	testwait.NoError(t, func() error {
 		groups, err := mirror.admin.ListGroups(t.Context())
 		return errors.Join(err, equal(groups["workers"].ProtocolType, "share"))
@@ -143,7 +143,7 @@ func TestGroupConfigsFollowTheSource(t *testing.T) {
 	source.setGroupConfig("workers", reset, new("earliest"))
 	source.setGroupConfig("excluded", reset, new("earliest"))
 	mirror.setGroupConfig("workers", "share.isolation.level", new("read_committed"))
-	mirror.linkTo(source, cli.LinkSettings{Readable: true, ExcludeGroups: "excluded"})
+	mirror.linkTo(source, operations.LinkSettings{Readable: true, ExcludeGroups: "excluded"})
 	mirror.awaitGroupConfigs("workers", reset+"=earliest share.isolation.level=read_committed")
 	mirror.whileDown(func() { source.setGroupConfig("workers", reset, nil) })
 	mirror.awaitGroupConfigs("workers", "share.isolation.level=read_committed")

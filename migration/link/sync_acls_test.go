@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
 
@@ -39,7 +39,7 @@ func TestNewLinkHasItsACLs(t *testing.T) {
 				}
 				atFirstMirror <- target.hasDenies(len(users))
 			}()
-			target.accepts(cli.LinkRequest{Op: "create", Mode: c.mode, Source: source.access(), Settings: cli.LinkSettings{Topics: c.topics}})
+			target.accepts(operations.LinkRequest{Op: "create", Mode: c.mode, Source: source.access(), Settings: operations.LinkSettings{Topics: c.topics}})
 			must(t, target.hasDenies(len(users)))
 			must(t, <-atFirstMirror)
 		})
@@ -76,7 +76,7 @@ func TestUnreadableQuotasStayAndDoNotDelayACLs(t *testing.T) {
 		return errors.Join(err, equal(len(quotas), want))
 	}
 	setQuota(kadm.AlterClientQuotaOp{Value: 1e6})
-	target.linkTo(source, cli.LinkSettings{Readable: true})
+	target.linkTo(source, operations.LinkSettings{Readable: true})
 	testwait.NoError(t, func() error { return hasQuotas(1) })
 
 	_, err := source.admin.CreateACLs(t.Context(), kadm.NewACLs().Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:*").Operations(kadm.OpAll))

@@ -16,6 +16,7 @@ var directFileAccess = map[string]string{
 	"internal/system/env":          "it implements env.FS",
 	"internal/system/rawcall":      "env.FS makes its syncs and direct writes through it",
 	"admin/cli":                    "client commands read and write the user's files",
+	"admin/operations":             "it only reads the credentials and offsets files that a command names",
 	"cmd":                          "the process reads its configuration before it has an Env",
 	"admin/bench":                  "not part of the server",
 	"test/bench":                   "not part of the server",

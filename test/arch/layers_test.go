@@ -20,7 +20,8 @@ var lines = map[string]int{
 	"admin/bench":                    7,
 	"broker":                         6,
 	"backup":                         6,
-	"admin/cli":                      6,
+	"admin/cli":                      7,
+	"admin/operations":               6,
 	"coordinator":                    5,
 	"coordinator/txns/markerchannel": 5,
 	"groups/cluster":                 5,
@@ -67,6 +68,7 @@ var lines = map[string]int{
 	"test/bench":              9,
 	"admin/internal/delivery": 1,
 	"admin/internal/plans":    1,
+	"admin/bundle":            1,
 	"internal/schema":         1,
 	"security/mskiam":         1,
 

@@ -1,21 +1,18 @@
 package debug
 
 import (
-	"archive/tar"
-	"compress/gzip"
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/bundle"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // BundleOptions configure the collection of a support bundle.
@@ -40,60 +37,31 @@ type bundleResponse struct {
 	Error  struct{ Name, Message string }
 }
 
-// File is one file in a bundle.
-type File struct {
-	Name    string // a path within the bundle
-	Content []byte
-}
-
-// BundleName returns the file name for a bundle created at now.
-func BundleName(now time.Time) string {
-	return "streambus-bundle-" + now.UTC().Format("20060102-150405") + ".tar.gz"
-}
-
-// WriteBundle writes files as a tar.gz. Items that could not be collected are listed in missing.txt.
-func WriteBundle(w io.Writer, collected []File, missing []string, now time.Time) error {
-	if len(missing) > 0 {
-		collected = append(slices.Clip(collected), File{"missing.txt", []byte(strings.Join(missing, "\n") + "\n")})
-	}
-	zip := gzip.NewWriter(w)
-	files := tar.NewWriter(zip)
-	for _, f := range collected {
-		if err := files.WriteHeader(&tar.Header{Name: "streambus-bundle/" + f.Name, Mode: 0o600, Size: int64(len(f.Content)), ModTime: now}); err != nil {
-			return err
-		}
-		if _, err := files.Write(f.Content); err != nil {
-			return err
-		}
-	}
-	return errors.Join(files.Close(), zip.Close())
-}
-
 // Bundle requests a cluster's diagnostic files from a node, and writes them as a tar.gz. Kafka has no request for them, so this is the only
 // function that uses the admin API. It authenticates with the target's user and certificate.
-func Bundle(ctx context.Context, t cli.Target, o BundleOptions, w io.Writer) (*BundleResult, error) {
-	bundle, err := collect(ctx, t, o)
+func Bundle(ctx context.Context, t operations.Target, o BundleOptions, w io.Writer) (*BundleResult, error) {
+	collected, err := collect(ctx, t, o)
 	if err != nil {
 		return nil, err
 	}
-	var files []File
-	for _, f := range bundle.Files {
+	var files []bundle.File
+	for _, f := range collected.Files {
 		content := []byte(f.Content)
 		if f.ContentEncoding == "base64" {
 			if content, err = base64.StdEncoding.DecodeString(f.Content); err != nil {
 				return nil, fmt.Errorf("%s: %w", f.Name, err)
 			}
 		}
-		files = append(files, File{f.Name, content})
+		files = append(files, bundle.File{Name: f.Name, Content: content})
 	}
 	result := &BundleResult{Files: len(files)}
-	for _, e := range bundle.Errors {
+	for _, e := range collected.Errors {
 		result.Warnings = append(result.Warnings, e.Message)
 	}
-	return result, WriteBundle(w, files, result.Warnings, time.Now())
+	return result, bundle.Write(w, files, result.Warnings, time.Now())
 }
 
-func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleResponse, error) {
+func collect(ctx context.Context, t operations.Target, o BundleOptions) (*bundleResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout+o.Profile)
 	defer cancel()
 	address := strings.TrimSuffix(o.URL, "/") + "/v1/bundle?profileSeconds=" + strconv.Itoa(int(o.Profile/time.Second))
@@ -125,12 +93,12 @@ func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleRespons
 		return nil, fmt.Errorf("calling the admin listener (--admin): %w", err)
 	}
 	defer resp.Body.Close()
-	var bundle bundleResponse
-	if err := json.NewDecoder(resp.Body).Decode(&bundle); err != nil {
+	var collected bundleResponse
+	if err := json.NewDecoder(resp.Body).Decode(&collected); err != nil {
 		return nil, fmt.Errorf("%s is not a StreamBus admin listener: %s, %w", o.URL, resp.Status, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", bundle.Error.Name, bundle.Error.Message)
+		return nil, fmt.Errorf("%s: %s", collected.Error.Name, collected.Error.Message)
 	}
-	return &bundle, nil
+	return &collected, nil
 }

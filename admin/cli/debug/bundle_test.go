@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func TestBundleRequestUsesClusterCredentials(t *testing.T) {
@@ -23,13 +23,13 @@ func TestBundleRequestUsesClusterCredentials(t *testing.T) {
 	if err := os.WriteFile(file, []byte("hush\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for want, login := range map[string]cli.SASL{
+	for want, login := range map[string]operations.SASL{
 		"":                   {},
 		"Basic bWU6aHVzaA==": {User: "me", PasswordFile: file},
 		"Bearer hush":        {Mechanism: "oauthbearer", PasswordFile: file},
 	} {
 		got = "nothing"
-		if _, err := Bundle(t.Context(), cli.Target{Timeout: 10 * time.Second, SASL: login}, BundleOptions{URL: server.URL}, io.Discard); err != nil || got != want {
+		if _, err := Bundle(t.Context(), operations.Target{Timeout: 10 * time.Second, SASL: login}, BundleOptions{URL: server.URL}, io.Discard); err != nil || got != want {
 			t.Errorf("got %q, want %q, %v", got, want, err)
 		}
 	}

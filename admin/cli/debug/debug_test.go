@@ -15,20 +15,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
-func fake(t *testing.T, brokers int) (cli.Target, *kfake.Cluster) {
+func fake(t *testing.T, brokers int) (operations.Target, *kfake.Cluster) {
 	t.Helper()
 	c, err := kfake.NewCluster(kfake.NumBrokers(brokers), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return cli.Target{Bootstrap: c.ListenAddrs()[:1], Timeout: 10 * time.Second}, c
+	return operations.Target{Bootstrap: c.ListenAddrs()[:1], Timeout: 10 * time.Second}, c
 }
 
-func send(t *testing.T, target cli.Target, api, body string) *Answer {
+func send(t *testing.T, target operations.Target, api, body string) *Answer {
 	t.Helper()
 	a, err := Request(t.Context(), target, RequestOptions{API: api, Body: []byte(body)})
 	if err != nil {
@@ -126,7 +126,7 @@ func TestInvalidRequestIsAUsageErrorWithItsLocation(t *testing.T) {
 		`{"topics":[{"topic":"a","partition":1}]}`: "topics[0]: unknown field",
 	} {
 		_, err := decode([]byte(body), kmsg.NewPtrMetadataRequest())
-		var u *cli.UsageError
+		var u *operations.UsageError
 		if !errors.As(err, &u) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", body, err, want)
 		}
@@ -231,7 +231,7 @@ func TestClosedConnectionErrorListsSupportedVersions(t *testing.T) {
 		_, _ = nc.Read(buf)
 	}()
 	old := int16(1)
-	target := cli.Target{Bootstrap: []string{l.Addr().String()}, Timeout: 5 * time.Second}
+	target := operations.Target{Bootstrap: []string{l.Addr().String()}, Timeout: 5 * time.Second}
 	_, err = Request(t.Context(), target, RequestOptions{API: "Metadata", Version: &old})
 	if err == nil || !strings.Contains(err.Error(), "the broker supports versions 4-9") {
 		t.Errorf("%v", err)
@@ -288,7 +288,7 @@ func TestRequestAuthenticatesFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(c.Close)
-		target := cli.Target{Bootstrap: c.ListenAddrs(), Timeout: 5 * time.Second, SASL: cli.SASL{Mechanism: mechanism, User: "me", Password: "hush"}}
+		target := operations.Target{Bootstrap: c.ListenAddrs(), Timeout: 5 * time.Second, SASL: operations.SASL{Mechanism: mechanism, User: "me", Password: "hush"}}
 		if a := send(t, target, "Metadata", ""); !strings.Contains(string(a.json), `"topic":"orders"`) {
 			t.Errorf("%s: %s", mechanism, a.json)
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -51,7 +52,7 @@ func Errors(wanted []string) (ErrorTable, error) {
 	for _, want := range wanted {
 		found := all.matching(want)
 		if len(found) == 0 {
-			return nil, &cli.UsageError{Err: fmt.Errorf("unknown Kafka error code or name %q", want)}
+			return nil, &operations.UsageError{Err: fmt.Errorf("unknown Kafka error code or name %q", want)}
 		}
 		list = append(list, found...)
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // decoder fills a message from JSON. Fields that the JSON does not have keep their default.
@@ -36,13 +36,13 @@ func decode(text []byte, m message) (map[string]bool, error) {
 	dec.UseNumber()
 	var value any
 	if err := dec.Decode(&value); err != nil {
-		return nil, &cli.UsageError{Err: fmt.Errorf("the request is not JSON: %w", err)}
+		return nil, &operations.UsageError{Err: fmt.Errorf("the request is not JSON: %w", err)}
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, &cli.UsageError{Err: errors.New("unexpected data after the request")}
+		return nil, &operations.UsageError{Err: errors.New("unexpected data after the request")}
 	}
 	if err := d.object(reflect.ValueOf(m).Elem(), value, "", ""); err != nil {
-		return nil, &cli.UsageError{Err: err}
+		return nil, &operations.UsageError{Err: err}
 	}
 	return d.set, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/network/rawconn"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -120,7 +121,7 @@ func Find(api string) (kmsg.Request, error) {
 		if req := kmsg.RequestForKey(int16(key)); req != nil {
 			return req, nil
 		}
-		return nil, &cli.UsageError{Err: fmt.Errorf("unknown API key %d", key)}
+		return nil, &operations.UsageError{Err: fmt.Errorf("unknown API key %d", key)}
 	}
 	want := strings.TrimSuffix(strings.ToLower(api), "request")
 	for key := range int16(kmsg.MaxKey + 1) {
@@ -128,7 +129,7 @@ func Find(api string) (kmsg.Request, error) {
 			return req, nil
 		}
 	}
-	return nil, &cli.UsageError{Err: fmt.Errorf("unknown API %q (streambus debug request --list shows them)", api)}
+	return nil, &operations.UsageError{Err: fmt.Errorf("unknown API %q (streambus debug request --list shows them)", api)}
 }
 
 // Names returns the names of all APIs, in the order of their keys.
@@ -143,7 +144,7 @@ func Names() []string {
 }
 
 // Request sends one request and waits for its response until t's timeout.
-func Request(ctx context.Context, t cli.Target, o RequestOptions) (*Answer, error) {
+func Request(ctx context.Context, t operations.Target, o RequestOptions) (*Answer, error) {
 	req, err := Find(o.API)
 	if err != nil {
 		return nil, err
@@ -153,7 +154,7 @@ func Request(ctx context.Context, t cli.Target, o RequestOptions) (*Answer, erro
 		return nil, err
 	}
 	if o.Version != nil && (*o.Version < 0 || *o.Version > req.MaxVersion()) {
-		return nil, &cli.UsageError{Err: fmt.Errorf("this client supports %s versions 0-%d", kmsg.NameForKey(req.Key()), req.MaxVersion())}
+		return nil, &operations.UsageError{Err: fmt.Errorf("this client supports %s versions 0-%d", kmsg.NameForKey(req.Key()), req.MaxVersion())}
 	}
 	to, err := route(ctx, t, req, o.Broker)
 	if err != nil {

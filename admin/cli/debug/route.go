@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // anyBroker is for requests that every broker can serve.
@@ -26,7 +26,7 @@ type destination struct {
 }
 
 // route finds the broker for req: the one that the user has given, or else the one that a client would choose.
-func route(ctx context.Context, t cli.Target, req kmsg.Request, broker *int32) (destination, error) {
+func route(ctx context.Context, t operations.Target, req kmsg.Request, broker *int32) (destination, error) {
 	seeds, err := t.Addresses()
 	if err != nil {
 		return destination{}, err

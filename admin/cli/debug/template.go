@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // Template is an empty request. JSON has a request to fill in, with one element in each array. The table lists its fields.
@@ -46,7 +47,7 @@ func NewTemplate(api string, version *int16) (*Template, error) {
 	t := &Template{Name: kmsg.NameForKey(req.Key()), Version: req.MaxVersion(), newest: req.MaxVersion(), Fields: fieldsOf(kmsg.RequestForKey(req.Key()))}
 	if version != nil {
 		if *version < 0 || *version > req.MaxVersion() {
-			return nil, &cli.UsageError{Err: fmt.Errorf("this client supports %s versions 0-%d", t.Name, req.MaxVersion())}
+			return nil, &operations.UsageError{Err: fmt.Errorf("this client supports %s versions 0-%d", t.Name, req.MaxVersion())}
 		}
 		t.Version = *version
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // API has the versions of one API on both sides.
@@ -71,7 +72,7 @@ func (v *VersionTable) WriteTable(w io.Writer) error {
 
 // Versions lists the APIs of a broker; a nil broker means the first bootstrap address. With all it also lists APIs that only one side
 // knows.
-func Versions(ctx context.Context, t cli.Target, broker *int32, all bool) (*VersionTable, error) {
+func Versions(ctx context.Context, t operations.Target, broker *int32, all bool) (*VersionTable, error) {
 	to, err := route(ctx, t, kmsg.NewPtrApiVersionsRequest(), broker)
 	if err != nil {
 		return nil, err

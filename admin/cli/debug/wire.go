@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/network/rawconn"
 )
 
@@ -29,7 +29,7 @@ type conn struct {
 }
 
 // dial connects, fetches the broker's API versions and authenticates. t's timeout covers all requests on the connection.
-func dial(ctx context.Context, t cli.Target, address string) (*conn, error) {
+func dial(ctx context.Context, t operations.Target, address string) (*conn, error) {
 	nc, err := connect(ctx, t, address)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func dial(ctx context.Context, t cli.Target, address string) (*conn, error) {
 	return c, nil
 }
 
-func connect(ctx context.Context, t cli.Target, address string) (net.Conn, error) {
+func connect(ctx context.Context, t operations.Target, address string) (net.Conn, error) {
 	config, err := t.TLS.Config()
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (c *conn) fetchVersions() error {
 }
 
 // authenticate performs SASL authentication if the target has credentials.
-func (c *conn) authenticate(ctx context.Context, t cli.Target, address string) error {
+func (c *conn) authenticate(ctx context.Context, t operations.Target, address string) error {
 	mechanism, err := t.Login()
 	if err != nil || mechanism == nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func aclsTool() *tool {
@@ -31,7 +31,7 @@ func aclsTool() *tool {
 			{name: "deny-principal", value: "User:name", text: "Principal to deny."},
 			{name: "allow-host", with: []string{"allow-principal"}, value: "address", text: "Host to allow. Default: all hosts."},
 			{name: "deny-host", with: []string{"deny-principal"}, value: "address", text: "Host to deny. Default: all hosts."},
-			{name: "operation", with: []string{"allow-principal", "deny-principal", "list"}, value: "name", text: "Operation to allow or deny: " + strings.Join(cli.ACLOperations, ", ") + ". Default: All."},
+			{name: "operation", with: []string{"allow-principal", "deny-principal", "list"}, value: "name", text: "Operation to allow or deny: " + strings.Join(operations.ACLOperations, ", ") + ". Default: All."},
 			{name: "principal", value: "User:name", optional: true, text: "With --list: only ACLs for this principal."},
 			{name: "producer", with: []string{"allow-principal"}, text: "The operations that a producer needs."},
 			{name: "consumer", with: []string{"allow-principal"}, text: "The operations that a consumer needs."},
@@ -44,8 +44,8 @@ func aclsTool() *tool {
 
 func failACLs(c *call, err error) int {
 	e := asJava(err)
-	message, class := cli.EscapeControl(e.message), e.class
-	if kind, _ := cli.BrokerError(err); kind != nil {
+	message, class := operations.EscapeControl(e.message), e.class
+	if kind, _ := operations.BrokerError(err); kind != nil {
 		message, class = e.class+": "+message, "java.util.concurrent.ExecutionException"
 	}
 	fmt.Fprintf(c.Out, "Error while executing ACL command: %s\n%s: %s\n\n", message, class, message)
@@ -84,8 +84,8 @@ func checkACLs(c *call) error {
 }
 
 // selectionOf reads the options as the commands of streambus do, and checks them as Kafka does.
-func selectionOf(c *call) (cli.ACLSelection, error) {
-	s := cli.ACLSelection{
+func selectionOf(c *call) (operations.ACLSelection, error) {
+	s := operations.ACLSelection{
 		Topics: c.values["topic"], Groups: c.values["group"], TransactionalIDs: c.values["transactional-id"], DelegationTokens: c.values["delegation-token"],
 		Users: c.values["user-principal"], ExactUsers: true, Cluster: c.has("cluster"),
 		AllowPrincipals: c.values["allow-principal"], DenyPrincipals: c.values["deny-principal"], AllowHosts: c.values["allow-host"], DenyHosts: c.values["deny-host"],
@@ -96,10 +96,10 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 	if err != nil {
 		return s, err
 	}
-	if !slices.Contains(cli.ACLPatterns, strings.ToLower(pattern)) {
+	if !slices.Contains(operations.ACLPatterns, strings.ToLower(pattern)) {
 		return s, javaError{"joptsimple.OptionArgumentConversionException", fmt.Sprintf("Cannot parse argument '%s' of option resource-pattern-type", pattern)}
 	}
-	if c.has("add") && !slices.Contains(cli.ACLPatterns[:2], strings.ToLower(pattern)) {
+	if c.has("add") && !slices.Contains(operations.ACLPatterns[:2], strings.ToLower(pattern)) {
 		return s, usagef("A '--resource-pattern-type' value of '%s' is not valid when adding acls.", strings.ToUpper(pattern))
 	}
 	for _, p := range slices.Concat(s.AllowPrincipals, s.DenyPrincipals, c.values["principal"]) {
@@ -110,7 +110,7 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 	if slices.ContainsFunc(slices.Concat(s.AllowHosts, s.DenyHosts), func(host string) bool { return strings.TrimSpace(host) == "" }) {
 		return s, usageError("A host is empty. Use * for all hosts.")
 	}
-	if len(s.AllowPrincipals) == 0 { // package cli would take a host alone for the ACLs of every principal
+	if len(s.AllowPrincipals) == 0 { // package operations would take a host alone for the ACLs of every principal
 		s.AllowHosts = nil
 	}
 	if len(s.DenyPrincipals) == 0 {
@@ -126,7 +126,7 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 }
 
 // dropIgnoredResources removes the resources that Kafka's tool ignores beside a shortcut or a pattern type.
-func dropIgnoredResources(c *call, s *cli.ACLSelection, pattern string) {
+func dropIgnoredResources(c *call, s *operations.ACLSelection, pattern string) {
 	ignore := func(name, reason string) bool {
 		if c.has(name) {
 			c.warn(c.tool.class, "Option --"+name+" has no effect "+reason)
@@ -172,7 +172,7 @@ func runACLs(c *call) error {
 		run = removeACLs
 	}
 	err = c.withAdmin("describeAcls", func(a *admin) error { return run(c, a.target, s) })
-	var usage *cli.UsageError
+	var usage *operations.UsageError
 	if errors.As(err, &usage) {
 		return usageError(usage.Error())
 	}
@@ -180,16 +180,16 @@ func runACLs(c *call) error {
 }
 
 // resourceText formats an ACL's resource pattern as Java does.
-func resourceText(a cli.ACL) string {
-	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", a.ResourceType, cli.EscapeControl(a.ResourceName), a.PatternType)
+func resourceText(a operations.ACL) string {
+	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", a.ResourceType, operations.EscapeControl(a.ResourceName), a.PatternType)
 }
 
-func entryText(a cli.ACL) string {
-	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", cli.EscapeControl(a.Principal), cli.EscapeControl(a.Host), a.Operation, a.Permission)
+func entryText(a operations.ACL) string {
+	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", operations.EscapeControl(a.Principal), operations.EscapeControl(a.Host), a.Operation, a.Permission)
 }
 
 // byResource calls print for the ACLs of each resource. The list is sorted.
-func byResource(list []cli.ACL, print func(resource string, entries []string)) {
+func byResource(list []operations.ACL, print func(resource string, entries []string)) {
 	for i := 0; i < len(list); {
 		resource, entries := resourceText(list[i]), []string{}
 		for ; i < len(list) && resourceText(list[i]) == resource; i++ {
@@ -199,16 +199,16 @@ func byResource(list []cli.ACL, print func(resource string, entries []string)) {
 	}
 }
 
-func addACLs(c *call, t cli.Target, s cli.ACLSelection) error {
+func addACLs(c *call, t operations.Target, s operations.ACLSelection) error {
 	wanted, err := s.Complete()
 	if err != nil {
 		return err
 	}
-	existing, err := cli.ListACLs(c.ctx, t, s)
+	existing, err := operations.ListACLs(c.ctx, t, s)
 	if err != nil {
 		return err
 	}
-	missing := slices.DeleteFunc(slices.Clone(wanted), func(a cli.ACL) bool {
+	missing := slices.DeleteFunc(slices.Clone(wanted), func(a operations.ACL) bool {
 		if !slices.Contains(existing, a) {
 			return false
 		}
@@ -221,12 +221,12 @@ func addACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	changes, err := cli.AddACLs(c.ctx, t, s)
+	changes, err := operations.AddACLs(c.ctx, t, s)
 	return reportPartialACLs(c, changes, err)
 }
 
 // reportPartialACLs prints the changes that a failed command did apply.
-func reportPartialACLs(c *call, changes cli.ACLChanges, err error) error {
+func reportPartialACLs(c *call, changes operations.ACLChanges, err error) error {
 	for _, a := range changes {
 		if err != nil && a.Change != "existed" {
 			fmt.Fprintf(c.Out, "Acl (pattern=%s, entry=%s) was %s.\n", resourceText(a.ACL), entryText(a.ACL), a.Change)
@@ -235,12 +235,12 @@ func reportPartialACLs(c *call, changes cli.ACLChanges, err error) error {
 	return err
 }
 
-func listACLs(c *call, t cli.Target, s cli.ACLSelection) error {
-	list, err := cli.ListACLs(c.ctx, t, s)
+func listACLs(c *call, t operations.Target, s operations.ACLSelection) error {
+	list, err := operations.ListACLs(c.ctx, t, s)
 	if err != nil {
 		return err
 	}
-	show := func(list cli.ACLList) {
+	show := func(list operations.ACLList) {
 		byResource(list, func(resource string, entries []string) {
 			fmt.Fprintf(c.Out, "Current ACLs for resource `%s`:\n%s\n\n", resource, strings.Join(entries, "\n"))
 		})
@@ -249,14 +249,14 @@ func listACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 		show(list)
 	}
 	for _, p := range c.values["principal"] {
-		fmt.Fprintf(c.Out, "ACLs for principal `%s`\n", cli.EscapeControl(p))
-		show(slices.DeleteFunc(slices.Clone(list), func(a cli.ACL) bool { return a.Principal != strings.TrimSpace(p) }))
+		fmt.Fprintf(c.Out, "ACLs for principal `%s`\n", operations.EscapeControl(p))
+		show(slices.DeleteFunc(slices.Clone(list), func(a operations.ACL) bool { return a.Principal != strings.TrimSpace(p) }))
 	}
 	return nil
 }
 
 // removeACLs removes, without principals, all ACLs of the resources. Otherwise it removes what --add would add for the same options.
-func removeACLs(c *call, t cli.Target, s cli.ACLSelection) error {
+func removeACLs(c *call, t operations.Target, s operations.ACLSelection) error {
 	if len(s.AllowPrincipals)+len(s.DenyPrincipals) == 0 {
 		s.Operations, s.Producer, s.Consumer = nil, false, false
 	} else {
@@ -275,16 +275,16 @@ func removeACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 			s.DenyHosts = []string{"*"}
 		}
 	}
-	o := cli.RemoveACLsOptions{Selection: s}
+	o := operations.RemoveACLsOptions{Selection: s}
 	if !c.has("force") {
-		o.Confirm = func(list cli.ACLList) error { return confirmACLs(c, list) }
+		o.Confirm = func(list operations.ACLList) error { return confirmACLs(c, list) }
 	}
-	changes, err := cli.RemoveACLs(c.ctx, t, o)
+	changes, err := operations.RemoveACLs(c.ctx, t, o)
 	return reportPartialACLs(c, changes, err)
 }
 
 // confirmACLs prompts once for all matching ACLs. Kafka prompts for each resource.
-func confirmACLs(c *call, list cli.ACLList) error {
+func confirmACLs(c *call, list operations.ACLList) error {
 	byResource(list, func(resource string, entries []string) {
 		fmt.Fprintf(c.Out, "%s\n from resource `%s`\n", strings.Join(entries, "\n"), resource)
 	})

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // admin is a call with an open client, for tools that send their own requests.
 type admin struct {
 	*call
-	target cli.Target
+	target operations.Target
 	client *kgo.Client
 }
 
@@ -51,7 +51,7 @@ func (c *call) withAdminAt(request string, controller int32, f func(*admin) erro
 const endpointControllers = 2
 
 // controllerAddress returns the address of a controller, as the first bootstrap controller that knows it reports it.
-func controllerAddress(ctx context.Context, t cli.Target, id int32) ([]string, error) {
+func controllerAddress(ctx context.Context, t operations.Target, id int32) ([]string, error) {
 	client, err := t.Connect(ctx)
 	if err != nil {
 		return nil, err

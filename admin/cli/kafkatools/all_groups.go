@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func allGroupsTool() *tool {
@@ -18,7 +18,7 @@ func allGroupsTool() *tool {
 		options: []option{
 			bootstrapOption, commandConfig,
 			{name: "list", text: "List the groups."},
-			{name: "group-type", value: "type", text: "Only groups of this type: " + strings.Join(cli.GroupTypes, ", ") + "."},
+			{name: "group-type", value: "type", text: "Only groups of this type: " + strings.Join(operations.GroupTypes, ", ") + "."},
 			{name: "protocol", value: "protocol", text: "Only groups with this protocol type."},
 			{name: "consumer", text: "Only consumer groups, including classic and simple ones."},
 			{name: "share", text: "Only share groups."},
@@ -27,7 +27,7 @@ func allGroupsTool() *tool {
 		run: runJob(parseAllGroups),
 		fail: func(c *call, err error) int {
 			e := asJava(err)
-			fmt.Fprintln(c.Out, "Error while executing groups command : "+cli.EscapeControl(e.message))
+			fmt.Fprintln(c.Out, "Error while executing groups command : "+operations.EscapeControl(e.message))
 			c.logError(e)
 			return 1
 		},
@@ -43,7 +43,7 @@ func parseAllGroups(r *optionReader) job {
 		r.fail(usageError("Command must include exactly one action: --list."))
 	}
 	groupType := strings.ToLower(r.text("group-type", ""))
-	if g.has("group-type") && !slices.Contains(cli.GroupTypes, groupType) {
+	if g.has("group-type") && !slices.Contains(operations.GroupTypes, groupType) {
 		r.fail(usageError("--group-type must be a valid group type."))
 	}
 	protocol := r.text("protocol", "")
@@ -52,12 +52,12 @@ func parseAllGroups(r *optionReader) job {
 	}
 	groupType = cmp.Or(groupType, r.first("share", "streams"))
 	byProtocol, onlyConsumers := g.has("protocol"), g.has("consumer")
-	hidden := func(group cli.GroupSummary) bool {
+	hidden := func(group operations.GroupSummary) bool {
 		consumer := strings.EqualFold(group.Type, "consumer") || group.ProtocolType == "consumer" || group.ProtocolType == ""
 		return groupType != "" && !strings.EqualFold(group.Type, groupType) || byProtocol && group.ProtocolType != protocol || onlyConsumers && !consumer
 	}
 	return job{"listGroups", func(s *session) error {
-		groups, err := cli.ListGroups(s.ctx, s.target, cli.ListGroupsOptions{})
+		groups, err := operations.ListGroups(s.ctx, s.target, operations.ListGroupsOptions{})
 		if err == nil {
 			printAllGroups(s.out, slices.DeleteFunc(groups, hidden))
 		}
@@ -65,14 +65,14 @@ func parseAllGroups(r *optionReader) job {
 	}}
 }
 
-func printAllGroups(w io.Writer, groups cli.GroupList) {
+func printAllGroups(w io.Writer, groups operations.GroupList) {
 	width := 20
 	for i := range groups {
 		g := &groups[i]
-		g.Group = cli.EscapeControl(g.Group)
-		g.ProtocolType = cli.EscapeControl(g.ProtocolType)
+		g.Group = operations.EscapeControl(g.Group)
+		g.ProtocolType = operations.EscapeControl(g.ProtocolType)
 		if g.Type != "" {
-			g.Type = cli.EscapeControl(strings.ToUpper(g.Type[:1]) + g.Type[1:])
+			g.Type = operations.EscapeControl(strings.ToUpper(g.Type[:1]) + g.Type[1:])
 		}
 		width = max(width, len([]rune(g.Group)), len([]rune(g.ProtocolType)))
 	}

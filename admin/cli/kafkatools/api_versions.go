@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func apiVersionsTool() *tool {
@@ -21,7 +21,7 @@ func apiVersionsTool() *tool {
 		run:     runAPIVersions,
 		fail: func(c *call, err error) int {
 			e := asJava(err)
-			fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", e.class, cli.EscapeControl(e.message))
+			fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", e.class, operations.EscapeControl(e.message))
 			return 1
 		},
 	}
@@ -54,7 +54,7 @@ func runAPIVersions(c *call) error {
 		if b.Rack != nil {
 			rack = *b.Rack
 		}
-		fmt.Fprintf(c.Out, "%s:%d (id: %d rack: %s isFenced: false) -> ", cli.EscapeControl(b.Host), b.Port, b.NodeID, cli.EscapeControl(rack))
+		fmt.Fprintf(c.Out, "%s:%d (id: %d rack: %s isFenced: false) -> ", operations.EscapeControl(b.Host), b.Port, b.NodeID, operations.EscapeControl(rack))
 		if v := versions[b.NodeID]; v.Err != nil {
 			fmt.Fprintf(c.Out, "ERROR: %s\n", asJava(v.Err).message)
 		} else {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/security"
@@ -45,8 +45,8 @@ func (s *settings) rejectClasses() {
 }
 
 // target returns the cluster, the credentials and the common options of a client. finish returns its errors.
-func (s *settings) target() cli.Target {
-	t := cli.Target{ClientID: s.text("client.id", ""), Timeout: time.Minute, Options: s.commonOptions()}
+func (s *settings) target() operations.Target {
+	t := operations.Target{ClientID: s.text("client.id", ""), Timeout: time.Minute, Options: s.commonOptions()}
 	s.rejectClasses()
 	s.override("bootstrap.servers", "bootstrap-server")
 	for _, url := range s.list("bootstrap.servers") {
@@ -78,7 +78,7 @@ func (s *settings) warnOfIgnoredPrefix(protocol string) {
 }
 
 // secure sets TLS and SASL of t, and returns the security protocol.
-func (s *settings) secure(t *cli.Target) string {
+func (s *settings) secure(t *operations.Target) string {
 	var err error
 	protocol := s.choice("security.protocol", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 	if strings.HasSuffix(protocol, "SSL") {
@@ -102,7 +102,7 @@ var tlsProperties = []string{
 	"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
 }
 
-func (s *settings) tls() (cli.TLSForHost, error) {
+func (s *settings) tls() (operations.TLSForHost, error) {
 	s.fixed("ssl.trustmanager.algorithm", "PKIX")
 	var set []config.Variable
 	for _, name := range tlsProperties {
@@ -121,13 +121,13 @@ func (s *settings) tls() (cli.TLSForHost, error) {
 var jaasOptions = []string{"username", "password", "tokenauth", "serviceName", "ticketCache", "useKeyTab", "keyTab", "useTicketCache", "principal", "storeKey", "doNotPrompt"}
 
 // login reads the mechanism and the credentials of a client: from sasl.jaas.config, or from the file that KAFKA_OPTS names.
-func (c *call) login(p *settings) (cli.SASL, error) {
-	s := cli.SASL{Mechanism: p.text("sasl.mechanism", "")}
+func (c *call) login(p *settings) (operations.SASL, error) {
+	s := operations.SASL{Mechanism: p.text("sasl.mechanism", "")}
 	if s.Mechanism == "" {
 		s.Mechanism = "GSSAPI" // Kafka's default
 	}
-	if !slices.Contains(cli.Mechanisms, s.Mechanism) {
-		return s, configError("sasl.mechanism", s.Mechanism, "supported mechanisms are "+strings.Join(cli.Mechanisms, ", "))
+	if !slices.Contains(operations.Mechanisms, s.Mechanism) {
+		return s, configError("sasl.mechanism", s.Mechanism, "supported mechanisms are "+strings.Join(operations.Mechanisms, ", "))
 	}
 	module, err := c.loginModule(p)
 	if err != nil {
@@ -158,12 +158,12 @@ func (c *call) login(p *settings) (cli.SASL, error) {
 }
 
 // kerberosLogin reads the options of Java's Krb5LoginModule.
-func (c *call) kerberosLogin(p *settings, module security.LoginModule) (cli.SASL, error) {
+func (c *call) kerberosLogin(p *settings, module security.LoginModule) (operations.SASL, error) {
 	if module.Class != kerberos.LoginModule {
-		return cli.SASL{}, configError("sasl.mechanism", kerberos.Mechanism, "it needs the JAAS login module "+kerberos.LoginModule)
+		return operations.SASL{}, configError("sasl.mechanism", kerberos.Mechanism, "it needs the JAAS login module "+kerberos.LoginModule)
 	}
 	option := func(name string) string { return module.Options[name].Reveal() }
-	k := cli.Kerberos{
+	k := operations.Kerberos{
 		Service:     cmp.Or(option("serviceName"), p.text("sasl.kerberos.service.name", "")),
 		Config:      c.systemProperty("java.security.krb5.conf"),
 		TicketCache: option("ticketCache"),
@@ -172,9 +172,9 @@ func (c *call) kerberosLogin(p *settings, module security.LoginModule) (cli.SASL
 		k.Keytab = option("keyTab")
 	}
 	if k.Keytab == "" && !strings.EqualFold(option("useTicketCache"), "true") {
-		return cli.SASL{}, configError("sasl.jaas.config", "[hidden]", "set useKeyTab=true and keyTab, or useTicketCache=true")
+		return operations.SASL{}, configError("sasl.jaas.config", "[hidden]", "set useKeyTab=true and keyTab, or useTicketCache=true")
 	}
-	return cli.SASL{Mechanism: kerberos.Mechanism, User: option("principal"), Kerberos: k}, nil
+	return operations.SASL{Mechanism: kerberos.Mechanism, User: option("principal"), Kerberos: k}, nil
 }
 
 // systemProperty returns the value of the last -Dname=value in KAFKA_OPTS.
@@ -212,13 +212,13 @@ func (c *call) loginModule(p *settings) (security.LoginModule, error) {
 }
 
 // connect reads the options common to admin tools, and waits until a broker responds. The timeout error names request.
-func (c *call) connect(request string) (cli.Target, error) {
+func (c *call) connect(request string) (operations.Target, error) {
 	if err := c.checkApplicable(); err != nil {
-		return cli.Target{}, err
+		return operations.Target{}, err
 	}
 	s, err := c.clientSettings([]string{"command-config"}, nil)
 	if err != nil {
-		return cli.Target{}, err
+		return operations.Target{}, err
 	}
 	s.override("bootstrap.servers", "bootstrap-controller")
 	t := s.target()
@@ -239,7 +239,7 @@ const attemptTimeout = 5 * time.Second
 const networkClient = "org.apache.kafka.clients.NetworkClient"
 
 // reach waits until a broker responds, as long as the client's timeout allows. Scripts start a tool while the broker starts.
-func (c *call) reach(parent context.Context, t cli.Target, request string) error {
+func (c *call) reach(parent context.Context, t operations.Target, request string) error {
 	ctx, cancel := context.WithTimeout(parent, t.Timeout)
 	defer cancel()
 	for warned := false; ; warned = true {

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // securityProperty matches the names of a client's TLS and SASL properties, also if they are misspelled further on.
@@ -39,9 +39,9 @@ func checkNotLibrdkafka(s *settings) error {
 // ReadClientConfig reads a client properties file as the tools read --command-config. The target has the file's bootstrap.servers,
 // client.id, TLS and SASL settings; the map has the other properties. Unlike in the tools, a security property that has no effect is
 // an error. Warnings about JAAS options are written to warnings.
-func ReadClientConfig(file string, getenv func(string) string, warnings io.Writer) (cli.Target, map[string]string, error) {
+func ReadClientConfig(file string, getenv func(string) string, warnings io.Writer) (operations.Target, map[string]string, error) {
 	if _, err := os.Stat(file); err != nil { // readInput's error would need its Java class to be understood
-		return cli.Target{}, nil, err
+		return operations.Target{}, nil, err
 	}
 	c := &call{
 		Command: &Command{Err: warnings, Env: getenv},
@@ -50,11 +50,11 @@ func ReadClientConfig(file string, getenv func(string) string, warnings io.Write
 	}
 	s, err := c.clientSettings([]string{"command-config"}, nil)
 	if err != nil {
-		return cli.Target{}, nil, err
+		return operations.Target{}, nil, err
 	}
 	s.fail(checkNotLibrdkafka(s)) // first, because such a file also lacks the properties that its protocol requires
 	s.rejectClasses()
-	t := cli.Target{Bootstrap: s.list("bootstrap.servers"), ClientID: s.text("client.id", "")}
+	t := operations.Target{Bootstrap: s.list("bootstrap.servers"), ClientID: s.text("client.id", "")}
 	protocol := s.secure(&t)
 	others := map[string]string{}
 	var ignored []string
@@ -70,7 +70,7 @@ func ReadClientConfig(file string, getenv func(string) string, warnings io.Write
 		s.fail(fmt.Errorf("these security properties are unsupported, or have no effect with security.protocol=%s: %s", protocol, strings.Join(ignored, ", ")))
 	}
 	if s.err != nil {
-		return cli.Target{}, nil, fmt.Errorf("%s: %w", file, s.err)
+		return operations.Target{}, nil, fmt.Errorf("%s: %w", file, s.err)
 	}
 	return t, others, nil
 }

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/mskiam"
 )
@@ -16,11 +16,11 @@ const (
 )
 
 // iamLogin reads the options of iamLoginModule. It rejects those that it does not apply, because they may select another identity.
-func iamLogin(module security.LoginModule) (cli.SASL, error) {
+func iamLogin(module security.LoginModule) (operations.SASL, error) {
 	if module.Class != iamLoginModule {
-		return cli.SASL{}, configError("sasl.mechanism", mskiam.Mechanism, "it needs the JAAS login module "+iamLoginModule)
+		return operations.SASL{}, configError("sasl.mechanism", mskiam.Mechanism, "it needs the JAAS login module "+iamLoginModule)
 	}
-	var a cli.AWS
+	var a operations.AWS
 	fields := map[string]*string{
 		"awsProfileName": &a.Profile, "awsRoleArn": &a.RoleARN, "awsRoleSessionName": &a.SessionName, "awsRoleExternalId": &a.ExternalID,
 		"awsStsRegion": &a.STSRegion,
@@ -34,17 +34,17 @@ func iamLogin(module security.LoginModule) (cli.SASL, error) {
 	for _, name := range slices.Sorted(maps.Keys(module.Options)) {
 		switch value := module.Options[name].Reveal(); {
 		case value == "":
-			return cli.SASL{}, configError("sasl.jaas.config", "[hidden]", "the option "+name+" is empty")
+			return operations.SASL{}, configError("sasl.jaas.config", "[hidden]", "the option "+name+" is empty")
 		case fields[name] != nil:
 			*fields[name] = value
 		case fixed[name] == "":
-			return cli.SASL{}, configError("sasl.jaas.config", "[hidden]", "the option "+name+" is not supported: remove it")
+			return operations.SASL{}, configError("sasl.jaas.config", "[hidden]", "the option "+name+" is not supported: remove it")
 		case fixed[name] != value:
-			return cli.SASL{}, configError("sasl.jaas.config", "[hidden]", "only "+name+"="+fixed[name]+" is supported here: remove the option")
+			return operations.SASL{}, configError("sasl.jaas.config", "[hidden]", "only "+name+"="+fixed[name]+" is supported here: remove the option")
 		}
 	}
 	if a.RoleARN != "" && a.SessionName == "" {
 		a.SessionName = "aws-msk-iam-auth" // the library's default, which a trust policy may require
 	}
-	return cli.SASL{Mechanism: mskiam.Mechanism, AWS: a}, nil
+	return operations.SASL{Mechanism: mskiam.Mechanism, AWS: a}, nil
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // This file maps the properties of Kafka's Java clients to franz-go. The ranges are those that franz-go accepts.
@@ -57,11 +57,11 @@ func (s *settings) commonOptions() (opts []kgo.Opt) {
 	return opts
 }
 
-// producerOptions reads the properties of a producer, and adds those to t that cli.SendOptions lacks.
-func (s *settings) producerOptions(t *cli.Target, topic string) cli.SendOptions {
-	o := cli.NewSendOptions(topic)
+// producerOptions reads the properties of a producer, and adds those to t that operations.SendOptions lacks.
+func (s *settings) producerOptions(t *operations.Target, topic string) operations.SendOptions {
+	o := operations.NewSendOptions(topic)
 	s.reject("the console producer does not use transactions", "transactional.id")
-	o.Compression = s.choice("compression.type", cli.Compressions...)
+	o.Compression = s.choice("compression.type", operations.Compressions...)
 	o.Acks = s.choice("acks", "all", "-1", "0", "1")
 	possible := o.Acks != "0" && o.Acks != "1" && s.text("retries", "") != "0"
 	if o.Idempotence = s.flag("enable.idempotence", possible); o.Idempotence && !possible {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // run runs a tool in an environment and returns its exit code and output.
@@ -45,7 +46,7 @@ func secured(t *testing.T, mechanism string) (address, truststore string) {
 		t.Fatal(err)
 	}
 	pem := filepath.Join(o.Dir, "broker.pem")
-	config, err := cli.TLS{Cert: pem, Key: pem}.Config()
+	config, err := operations.TLS{Cert: pem, Key: pem}.Config()
 	if err != nil {
 		t.Fatal(err)
 	}

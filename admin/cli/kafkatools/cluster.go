@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func clusterTool() *tool {
@@ -78,7 +78,7 @@ func printCluster(a *admin) error {
 		return err
 	}
 	if a.has("cluster-id") {
-		fmt.Fprintln(a.Out, "Cluster ID: "+cli.EscapeControl(cluster.ClusterID))
+		fmt.Fprintln(a.Out, "Cluster ID: "+operations.EscapeControl(cluster.ClusterID))
 		return nil
 	}
 	hostWidth, rackWidth := 0, 0
@@ -87,7 +87,7 @@ func printCluster(a *admin) error {
 		rackWidth = max(rackWidth, len(deref(node.Rack)))
 	}
 	row := func(id any, host string, port any, rack, state, kind string) {
-		fmt.Fprintf(a.Out, "%-10v %-*s %-10v %-*s ", id, hostWidth, cli.EscapeControl(host), port, cmp.Or(rackWidth, 10), cli.EscapeControl(rack))
+		fmt.Fprintf(a.Out, "%-10v %-*s %-10v %-*s ", id, hostWidth, operations.EscapeControl(host), port, cmp.Or(rackWidth, 10), operations.EscapeControl(rack))
 		if !a.target.Controllers {
 			fmt.Fprintf(a.Out, "%-10s ", state)
 		}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // entityFlags are the options that name an entity, each with its type, in the order in which Kafka looks at them.
@@ -52,12 +52,12 @@ var secretArgument = regexp.MustCompile(`password=[^\],]*`)
 // failConfigs prints an error. Unlike in Kafka, passwords of the command line are not repeated.
 func failConfigs(c *call, err error) int {
 	e := asJava(err)
-	if kind, _ := cli.BrokerError(err); kind != nil || strings.HasSuffix(e.class, "TimeoutException") || strings.HasSuffix(e.class, "ResourceNotFoundException") {
+	if kind, _ := operations.BrokerError(err); kind != nil || strings.HasSuffix(e.class, "TimeoutException") || strings.HasSuffix(e.class, "ResourceNotFoundException") {
 		fmt.Fprintf(c.Err, "Error while executing config command with args '%s'\njava.util.concurrent.ExecutionException: %s: %s\n",
-			cli.EscapeControl(secretArgument.ReplaceAllString(strings.Join(c.Args, " "), "password=[hidden]")), e.class, cli.EscapeControl(e.message))
+			operations.EscapeControl(secretArgument.ReplaceAllString(strings.Join(c.Args, " "), "password=[hidden]")), e.class, operations.EscapeControl(e.message))
 		return 1
 	}
-	fmt.Fprintln(c.Err, cli.EscapeControl(e.message))
+	fmt.Fprintln(c.Err, operations.EscapeControl(e.message))
 	return 1
 }
 
@@ -287,7 +287,7 @@ func splitOutside(text string, at rune) []string {
 	return parts
 }
 
-// kinds maps the entity types that are config resources to their names in package cli.
+// kinds maps the entity types that are config resources to their names in package operations.
 var kinds = map[string]string{"topics": "topic", "brokers": "broker", "broker-loggers": "broker-logger", "client-metrics": "client-metrics", "groups": "group"}
 
 func alterConfigs(a *admin, e entities, set map[string]string, remove []string) error {
@@ -301,32 +301,32 @@ func alterConfigs(a *admin, e entities, set map[string]string, remove []string) 
 			return err
 		}
 	}
-	o := cli.AlterConfigsOptions{Resource: cli.ConfigResource{Kind: kind, Name: e.names[0]}, Blind: true}
+	o := operations.AlterConfigsOptions{Resource: operations.ConfigResource{Kind: kind, Name: e.names[0]}, Blind: true}
 	for _, key := range remove {
-		o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: cli.ConfigUnset})
+		o.Changes = append(o.Changes, operations.ConfigChange{Name: key, Op: operations.ConfigUnset})
 	}
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		value := set[key]
-		o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: cli.ConfigSet, Value: &value})
+		o.Changes = append(o.Changes, operations.ConfigChange{Name: key, Op: operations.ConfigSet, Value: &value})
 	}
 	if len(o.Changes) == 0 { // the resource must still exist
-		_, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{Kind: kind, Names: splitList(e.names[0]), Default: e.names[0] == ""})
+		_, err := operations.DescribeConfigs(c.ctx, t, operations.DescribeConfigsOptions{Kind: kind, Names: splitList(e.names[0]), Default: e.names[0] == ""})
 		return err
 	}
-	altered, err := cli.AlterConfigs(c.ctx, t, o)
+	altered, err := operations.AlterConfigs(c.ctx, t, o)
 	if err == nil && altered.Warning != "" {
 		c.warn(c.tool.class, altered.Warning)
 	}
 	return err
 }
 
-func checkLoggers(c *call, t cli.Target, broker string, names []string) error {
-	described, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{Kind: "broker-logger", Names: []string{broker}, All: true})
+func checkLoggers(c *call, t operations.Target, broker string, names []string) error {
+	described, err := operations.DescribeConfigs(c.ctx, t, operations.DescribeConfigsOptions{Kind: "broker-logger", Names: []string{broker}, All: true})
 	if err != nil {
 		return err
 	}
 	unknown := slices.DeleteFunc(names, func(name string) bool {
-		return slices.ContainsFunc(described[0].Configs, func(v cli.ConfigValue) bool { return v.Name == name })
+		return slices.ContainsFunc(described[0].Configs, func(v operations.ConfigValue) bool { return v.Name == name })
 	})
 	if len(unknown) > 0 {
 		return javaError{"org.apache.kafka.common.errors.InvalidConfigurationException", "Invalid broker logger(s): " + strings.Join(unknown, ",")}

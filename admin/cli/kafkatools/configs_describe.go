@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/topicname"
 )
 
@@ -33,13 +33,13 @@ func describeConfigs(a *admin, e entities) (err error) {
 			return javaError{"org.apache.kafka.common.errors.InvalidTopicException", "Topic name is invalid: '" + name + "'"}
 		}
 		if !slices.Contains(names, name) {
-			fmt.Fprintf(c.Out, "The %s '%s' doesn't exist and doesn't have dynamic config.\n", singular, cli.EscapeControl(name))
+			fmt.Fprintf(c.Out, "The %s '%s' doesn't exist and doesn't have dynamic config.\n", singular, operations.EscapeControl(name))
 			return nil
 		}
 		names = e.names
 	}
 	for _, name := range names {
-		described, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{
+		described, err := operations.DescribeConfigs(c.ctx, t, operations.DescribeConfigsOptions{
 			Kind: kind, Names: slices.DeleteFunc([]string{name}, func(n string) bool { return n == "" }), Default: name == "", All: true, Verbose: true,
 		})
 		if err != nil {
@@ -54,7 +54,7 @@ func describeConfigs(a *admin, e entities) (err error) {
 			which = "All"
 			fallthrough
 		default:
-			fmt.Fprintf(c.Out, "%s configs for %s %s are:\n", which, singular, cli.EscapeControl(name))
+			fmt.Fprintf(c.Out, "%s configs for %s %s are:\n", which, singular, operations.EscapeControl(name))
 		}
 		for _, v := range described[0].Configs {
 			if c.has("all") || source == "" || javaSource(v.Source) == source {
@@ -73,12 +73,12 @@ func javaSource(name string) string {
 	return name
 }
 
-func printConfig(c *call, v cli.ConfigValue) {
+func printConfig(c *call, v operations.ConfigValue) {
 	shown := func(value *string) string {
 		if value == nil {
 			return "null"
 		}
-		return cli.EscapeControl(*value)
+		return operations.EscapeControl(*value)
 	}
 	synonyms := make([]string, len(v.Synonyms))
 	for i, s := range v.Synonyms {
@@ -97,15 +97,15 @@ func resourcesOf(a *admin, kind string) ([]string, error) {
 		return nil, err
 	}
 	if kind == "topic" {
-		topics, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: true})
+		topics, err := operations.ListTopics(c.ctx, t, operations.ListTopicsOptions{Internal: true})
 		return namesOf(topics), err
 	}
-	names, err := cli.ConfigNames(c.ctx, t, kind)
+	names, err := operations.ConfigNames(c.ctx, t, kind)
 	switch kind {
 	case "broker":
 		return append(names, ""), err
 	case "group": // also those without properties; clusters before Kafka 4.1 can't list the others
-		groups, err := cli.ListGroups(c.ctx, t, cli.ListGroupsOptions{})
+		groups, err := operations.ListGroups(c.ctx, t, operations.ListGroupsOptions{})
 		names = append(names, groups.Names()...)
 		slices.Sort(names)
 		return slices.Compact(names), err

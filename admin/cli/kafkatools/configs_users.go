@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 const addressQuota = "connection_creation_rate"
@@ -18,8 +18,8 @@ const addressQuota = "connection_creation_rate"
 // alterUsers changes quotas, or SCRAM passwords of a user.
 func alterUsers(a *admin, e entities, set map[string]string, remove []string) error {
 	added := slices.Sorted(maps.Keys(set))
-	isSCRAM := func(key string) bool { return slices.Contains(cli.SCRAMMechanisms, key) }
-	isQuota := func(key string) bool { return slices.Contains(cli.QuotaNames, key) && key != addressQuota }
+	isSCRAM := func(key string) bool { return slices.Contains(operations.SCRAMMechanisms, key) }
+	isQuota := func(key string) bool { return slices.Contains(operations.QuotaNames, key) && key != addressQuota }
 	if e.has("ips") {
 		if other := without(append(added, remove...), func(key string) bool { return key == addressQuota }); len(other) > 0 {
 			return illegalArgument("Only connection quota configs can be added for 'ips' using --bootstrap-server. Unexpected config names: %s", strings.Join(other, ","))
@@ -60,12 +60,12 @@ func without(keys []string, allowed func(string) bool) []string {
 var quotaKinds = map[string][2]string{"users": {"user", "user-principal"}, "clients": {"client-id", "client-id"}, "ips": {"ip", "ip"}}
 
 // quotasOf returns the quotas of the entities that have exactly these types and match any given names.
-func quotasOf(a *admin, e entities) (cli.QuotaList, error) {
+func quotasOf(a *admin, e entities) (operations.QuotaList, error) {
 	if err := a.brokersOnly("describe quotas"); err != nil {
 		return nil, err
 	}
-	all, err := cli.ListQuotas(a.ctx, a.target, cli.QuotaEntity{})
-	return slices.DeleteFunc(all, func(q cli.Quotas) bool {
+	all, err := operations.ListQuotas(a.ctx, a.target, operations.QuotaEntity{})
+	return slices.DeleteFunc(all, func(q operations.Quotas) bool {
 		if len(q.Entity) != len(e.types) {
 			return true
 		}
@@ -104,7 +104,7 @@ func setQuotas(a *admin, e entities, set map[string]string, remove []string) err
 	if twice := repeated(slices.Concat(sortedKeys(set), remove)); len(twice) > 0 {
 		return responseError(kerr.InvalidRequest.Code, new("Duplicate quota key "+twice[0]))
 	}
-	o := cli.AlterQuotasOptions{Remove: remove, Force: true} // Kafka's tool accepts any name
+	o := operations.AlterQuotasOptions{Remove: remove, Force: true} // Kafka's tool accepts any name
 	for key, value := range set {
 		if _, err := strconv.ParseFloat(value, 64); err != nil {
 			return illegalArgument("Cannot parse quota configuration value for %s: %s", key, value)
@@ -122,7 +122,7 @@ func setQuotas(a *admin, e entities, set map[string]string, remove []string) err
 			o.Entity.IP, o.Entity.DefaultIP = name, all
 		}
 	}
-	_, err = cli.AlterQuotas(a.ctx, a.target, o)
+	_, err = operations.AlterQuotas(a.ctx, a.target, o)
 	return err
 }
 
@@ -147,12 +147,12 @@ func describeUsers(a *admin, e entities) error {
 		for _, key := range slices.Sorted(maps.Keys(q.Quotas)) {
 			what = append(what, key+"="+javaDouble(q.Quotas[key]))
 		}
-		fmt.Fprintf(c.Out, "Quota configs for %s are %s\n", cli.EscapeControl(strings.Join(who, ", ")), strings.Join(what, ", "))
+		fmt.Fprintf(c.Out, "Quota configs for %s are %s\n", operations.EscapeControl(strings.Join(who, ", ")), strings.Join(what, ", "))
 	}
 	if e.has("clients", "ips") || slices.Contains(e.names, "") {
 		return nil
 	}
-	users, err := cli.ListUsers(c.ctx, t, e.names)
+	users, err := operations.ListUsers(c.ctx, t, e.names)
 	if err != nil && !errors.Is(err, kerr.ResourceNotFound) {
 		return err
 	}
@@ -161,7 +161,7 @@ func describeUsers(a *admin, e entities) error {
 		for ; i < len(users) && users[i].User == user; i++ {
 			credentials = append(credentials, fmt.Sprintf("%s=iterations=%d", users[i].Mechanism, users[i].Iterations))
 		}
-		fmt.Fprintf(c.Out, "SCRAM credential configs for user-principal '%s' are %s\n", cli.EscapeControl(user), strings.Join(credentials, ", "))
+		fmt.Fprintf(c.Out, "SCRAM credential configs for user-principal '%s' are %s\n", operations.EscapeControl(user), strings.Join(credentials, ", "))
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 )
 
@@ -121,16 +121,16 @@ func runConsumer(c *call) error {
 var errNoRecords = errors.New("timed out waiting for a record")
 
 // consume reads until the end that the options specify, or until no record arrives for idleTimeout. A negative timeout is disabled.
-func (c *call) consume(t cli.Target, o cli.MemberOptions, to *recordPrinter, idleTimeout time.Duration) error {
+func (c *call) consume(t operations.Target, o operations.MemberOptions, to *recordPrinter, idleTimeout time.Duration) error {
 	ctx, stop := context.WithCancelCause(c.ctx)
 	defer stop(nil)
-	var sink cli.RecordSink = to
+	var sink operations.RecordSink = to
 	if idleTimeout >= 0 {
 		idle := &idleSink{RecordSink: to, timeout: idleTimeout, timer: time.AfterFunc(idleTimeout, func() { stop(errNoRecords) })}
 		defer idle.timer.Stop()
 		sink = idle
 	}
-	o.Skipped = func(skip error) { c.warn(c.tool.class, cli.Explain(skip)) }
+	o.Skipped = func(skip error) { c.warn(c.tool.class, operations.Explain(skip)) }
 	err := c.read(ctx, t, o, sink)
 	if errors.Is(context.Cause(ctx), errNoRecords) { // Kafka's tool exits with 0, too
 		c.logError(javaError{"org.apache.kafka.common.errors.TimeoutException", "Error processing message, terminating consumer process"})
@@ -147,7 +147,7 @@ func (c *call) consume(t cli.Target, o cli.MemberOptions, to *recordPrinter, idl
 
 // idleSink runs a timer only while the consumer waits for records, and not while it writes them to a reader that may be slow.
 type idleSink struct {
-	cli.RecordSink
+	operations.RecordSink
 	timeout time.Duration
 	timer   *time.Timer
 	writing bool
@@ -172,7 +172,7 @@ func (s *idleSink) Flush() error {
 }
 
 // read waits for a topic that does not exist yet, as Kafka's consumer does.
-func (c *call) read(ctx context.Context, t cli.Target, o cli.MemberOptions, to cli.RecordSink) error {
+func (c *call) read(ctx context.Context, t operations.Target, o operations.MemberOptions, to operations.RecordSink) error {
 	for warned := false; ; warned = true {
 		summary, err := c.readOnce(ctx, t, o, to)
 		if !is(err, kerr.UnknownTopicOrPartition) {
@@ -192,18 +192,18 @@ func (c *call) read(ctx context.Context, t cli.Target, o cli.MemberOptions, to c
 	}
 }
 
-func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.MemberOptions, to cli.RecordSink) (cli.ConsumeSummary, error) {
+func (c *call) readOnce(ctx context.Context, t operations.Target, o operations.MemberOptions, to operations.RecordSink) (operations.ConsumeSummary, error) {
 	if err := c.reach(ctx, t, "metadata"); err != nil {
-		return cli.ConsumeSummary{}, err
+		return operations.ConsumeSummary{}, err
 	}
 	if c.has("partition") {
-		return cli.ReadRecords(ctx, t, o.ReadOptions, to)
+		return operations.ReadRecords(ctx, t, o.ReadOptions, to)
 	}
-	return cli.ReadAsMember(ctx, t, o, to)
+	return operations.ReadAsMember(ctx, t, o, to)
 }
 
 // subscribePattern subscribes to the topics that match --include, also to those created later.
-func (c *call) subscribePattern(t *cli.Target, o *cli.MemberOptions, excludeInternal bool) error {
+func (c *call) subscribePattern(t *operations.Target, o *operations.MemberOptions, excludeInternal bool) error {
 	text, err := c.one("include", "")
 	if err != nil {
 		return err
@@ -235,12 +235,12 @@ func wholeMatch(text string) (*regexp.Regexp, error) {
 
 // consumeOptions parses the options that select records. Without a group ID, the consumer joins a randomly named group and by default
 // commits no offsets.
-func consumeOptions(c *call, p *settings) (o cli.MemberOptions, err error) {
+func consumeOptions(c *call, p *settings) (o operations.MemberOptions, err error) {
 	topic, err := c.one("topic", "")
 	if err != nil {
 		return o, err
 	}
-	o.ReadOptions = cli.NewReadOptions(topic)
+	o.ReadOptions = operations.NewReadOptions(topic)
 	o.Topics = []string{topic}
 	if o.Count, err = c.number("max-messages", 0); err != nil {
 		return o, err
@@ -270,14 +270,14 @@ func consumeOptions(c *call, p *settings) (o cli.MemberOptions, err error) {
 }
 
 // parseStartOffset sets the start offset, and the partition if --partition is given.
-func (c *call) parseStartOffset(o *cli.MemberOptions, reset string) (err error) {
+func (c *call) parseStartOffset(o *operations.MemberOptions, reset string) (err error) {
 	switch {
 	case reset == "" && c.has("from-beginning"):
 		reset = "earliest"
 	case reset == "":
 		reset = "latest"
 	case c.has("from-beginning") && reset != "earliest":
-		fmt.Fprintf(c.Err, "Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please remove one option\n", cli.EscapeControl(reset))
+		fmt.Fprintf(c.Err, "Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please remove one option\n", operations.EscapeControl(reset))
 		return exit(1)
 	case reset != "earliest" && reset != "latest":
 		return configError("auto.offset.reset", reset, "only earliest and latest are supported")
@@ -300,11 +300,11 @@ func (c *call) parseStartOffset(o *cli.MemberOptions, reset string) (err error) 
 			}
 		}
 	}
-	o.Start, err = cli.ParseStart(reset)
+	o.Start, err = operations.ParseStart(reset)
 	return err
 }
 
-// recordPrinter is a cli.RecordSink.
+// recordPrinter is a operations.RecordSink.
 type recordPrinter struct {
 	c           *call
 	format      recordFormat
@@ -315,7 +315,7 @@ type recordPrinter struct {
 	skipOnError bool
 }
 
-// Record implements cli.RecordSink.
+// Record implements operations.RecordSink.
 func (p *recordPrinter) Record(r *kgo.Record) error {
 	p.count++
 	var err error
@@ -334,7 +334,7 @@ func (p *recordPrinter) Record(r *kgo.Record) error {
 
 const maxPendingBytes = 64 << 10
 
-// Flush implements cli.RecordSink.
+// Flush implements operations.RecordSink.
 func (p *recordPrinter) Flush() error {
 	if p.writeErr == nil && len(p.pending) > 0 {
 		_, p.writeErr = p.c.Out.Write(p.pending)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -89,7 +89,7 @@ func appendCommitJSON(dst []byte, key *kmsg.OffsetCommitKey, value *kmsg.OffsetC
 }
 
 func appendCommitLine(dst []byte, key *kmsg.OffsetCommitKey, value *kmsg.OffsetCommitValue) ([]byte, error) {
-	dst = fmt.Appendf(dst, "[%s,%s,%d]::", cli.EscapeControl(key.Group), cli.EscapeControl(key.Topic), key.Partition)
+	dst = fmt.Appendf(dst, "[%s,%s,%d]::", operations.EscapeControl(key.Group), operations.EscapeControl(key.Topic), key.Partition)
 	if value == nil {
 		return append(dst, "NULL\n"...), nil
 	}
@@ -101,5 +101,5 @@ func appendCommitLine(dst []byte, key *kmsg.OffsetCommitKey, value *kmsg.OffsetC
 		expiry = fmt.Sprintf("Some(%d)", value.ExpireTimestamp)
 	}
 	return fmt.Appendf(dst, "OffsetAndMetadata(offset=%d, leaderEpoch=%s, metadata=%s, commitTimestamp=%d, expireTimestamp=%s)\n",
-		value.Offset, epoch, cli.EscapeControl(value.Metadata), value.CommitTimestamp, expiry), nil
+		value.Offset, epoch, operations.EscapeControl(value.Metadata), value.CommitTimestamp, expiry), nil
 }

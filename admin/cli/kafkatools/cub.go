@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 )
 
@@ -74,18 +74,18 @@ func runKafkaReady(c *call) error {
 		env.Sleep(ctx, env.System().Clock, 500*time.Millisecond)
 	}
 	if cause != nil {
-		fmt.Fprintln(c.Err, cli.Explain(cause))
+		fmt.Fprintln(c.Err, operations.Explain(cause))
 	}
 	return terse("Expected %d brokers but found only %d.", expected, found)
 }
 
-func (c *call) readinessTarget() (cli.Target, error) {
+func (c *call) readinessTarget() (operations.Target, error) {
 	if err := c.exclude("bootstrap_broker_list", "zookeeper_connect"); err != nil {
-		return cli.Target{}, err
+		return operations.Target{}, err
 	}
 	s, err := c.clientSettings([]string{"config"}, nil)
 	if err != nil {
-		return cli.Target{}, err
+		return operations.Target{}, err
 	}
 	if !s.has("security.protocol") {
 		s.override("security.protocol", "security-protocol")
@@ -121,7 +121,7 @@ func (c *call) advertisedListeners(protocol string) string {
 	return strings.Join(matching, ",")
 }
 
-func countBrokers(ctx context.Context, t cli.Target) (int, error) {
+func countBrokers(ctx context.Context, t operations.Target) (int, error) {
 	client, err := t.Connect(ctx, kgo.WithContext(ctx))
 	if err != nil {
 		return 0, err

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 )
 
@@ -37,7 +37,7 @@ func parseServiceReady(r *optionReader) job {
 		servers, _, _ := strings.Cut(operands[0], "/") // without the chroot
 		return job{run: func(s *session) error {
 			if err := awaitService(s.ctx, timeout, func(ctx context.Context) error { return probeEnsemble(ctx, splitList(servers)) }); err != nil {
-				return terse("ZooKeeper at %s is not ready: %s. StreamBus does not need ZooKeeper; remove this check if nothing else does.", servers, cli.Explain(err))
+				return terse("ZooKeeper at %s is not ready: %s. StreamBus does not need ZooKeeper; remove this check if nothing else does.", servers, operations.Explain(err))
 			}
 			return nil
 		}}
@@ -52,7 +52,7 @@ func parseServiceReady(r *optionReader) job {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: r.given.has("ignore-cert")}}}
 	return job{run: func(s *session) error {
 		if err := awaitService(s.ctx, timeout, func(ctx context.Context) error { return probeRegistry(ctx, client, registry.String()) }); err != nil {
-			return terse("The schema registry at %s is not ready: %s", registry.Host, cli.Explain(err))
+			return terse("The schema registry at %s is not ready: %s", registry.Host, operations.Explain(err))
 		}
 		return nil
 	}}

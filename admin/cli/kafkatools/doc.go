@@ -1,5 +1,5 @@
 // Package kafkatools implements the command lines of Apache Kafka's own tools, such as kafka-topics.sh, so that scripts work that call them.
-// Flags, output and exit codes are those of Kafka 4.4, also where they are odd: kafka-topics --help ends with 1. A tool calls package cli
+// Flags, output and exit codes are those of Kafka 4.4, also where they are odd: kafka-topics --help ends with 1. A tool calls package operations
 // where that has the operation, and otherwise sends its own requests with kmsg or kadm. Both use only the Kafka protocol, so the tools work on
 // Apache Kafka too. An unsupported flag is rejected with an explanation; no flag that would change the result is ignored.
 //

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // javaError is an error as Java's tools name it: the class of an exception and its message. Scripts look for both.
@@ -41,7 +41,7 @@ func terse(format string, args ...any) error {
 }
 
 // qualified is Java's Throwable.toString, safe for a terminal.
-func (e javaError) qualified() string { return e.class + ": " + cli.EscapeControl(e.message) }
+func (e javaError) qualified() string { return e.class + ": " + operations.EscapeControl(e.message) }
 
 // responseError converts the error code and optional message of a response.
 func responseError(code int16, message *string) error {
@@ -58,11 +58,11 @@ func failureText(err error) string {
 	e := asJava(err)
 	switch {
 	case e.class == terseException:
-		return cli.EscapeControl(e.message)
+		return operations.EscapeControl(e.message)
 	case strings.HasPrefix(e.class, "org.apache.kafka.common.errors."):
 		return e.qualified() + "\njava.util.concurrent.ExecutionException: " + e.qualified()
 	}
-	return cli.EscapeControl(e.message) + "\n" + e.qualified()
+	return operations.EscapeControl(e.message) + "\n" + e.qualified()
 }
 
 // failTerse prints an error in the usual format of Kafka's tools.
@@ -92,13 +92,13 @@ func asJava(err error) javaError {
 	if errors.As(err, &own) {
 		return own
 	}
-	if kind, message := cli.BrokerError(err); kind != nil {
+	if kind, message := operations.BrokerError(err); kind != nil {
 		return javaError{"org.apache.kafka.common.errors." + exceptionOf(kind), message}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return javaError{"org.apache.kafka.common.errors.TimeoutException", cli.Explain(err)}
+		return javaError{"org.apache.kafka.common.errors.TimeoutException", operations.Explain(err)}
 	}
-	return javaError{"org.apache.kafka.common.KafkaException", cli.Explain(err)}
+	return javaError{"org.apache.kafka.common.KafkaException", operations.Explain(err)}
 }
 
 func exceptionOf(kind *kerr.Error) string {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func featuresTool() *tool {
@@ -91,7 +91,7 @@ func describeFeatures(s *session, id int32) error {
 	slices.SortFunc(resp.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return strings.Compare(a.Name, b.Name) })
 	for _, f := range resp.SupportedFeatures {
 		fmt.Fprintf(s.out, "Feature: %-40s  SupportedMinVersion: %-15s  SupportedMaxVersion: %-15s  FinalizedVersionLevel: %-15s  Epoch: %s\n",
-			cli.EscapeControl(f.Name), levelName(f.Name, f.MinVersion), levelName(f.Name, f.MaxVersion), levelName(f.Name, finalized[f.Name]), epoch)
+			operations.EscapeControl(f.Name), levelName(f.Name, f.MinVersion), levelName(f.Name, f.MaxVersion), levelName(f.Name, finalized[f.Name]), epoch)
 	}
 	return nil
 }
@@ -235,10 +235,10 @@ func (u featureUpdate) run(s *session) error {
 		}
 		if err := errs[name]; err != nil {
 			failures++
-			fmt.Fprintf(s.out, "%s %s %s%s. %s\n", failed, u.verb, cli.EscapeControl(name), target, cli.EscapeControl(asJava(err).message))
+			fmt.Fprintf(s.out, "%s %s %s%s. %s\n", failed, u.verb, operations.EscapeControl(name), target, operations.EscapeControl(asJava(err).message))
 			continue
 		}
-		fmt.Fprintf(s.out, "%s %s %sd%s.\n", cli.EscapeControl(name), succeeded, u.verb, target)
+		fmt.Fprintf(s.out, "%s %s %sd%s.\n", operations.EscapeControl(name), succeeded, u.verb, target)
 	}
 	if failures > 0 {
 		return terse("%d out of %d operation(s) failed.", failures, len(u.levels))

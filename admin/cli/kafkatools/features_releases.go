@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 const metadataVersion = "metadata.version"
@@ -53,7 +53,7 @@ func levelName(feature string, level int16) string {
 	if feature != metadataVersion {
 		return fmt.Sprint(level)
 	}
-	if name, ok := cli.MetadataReleases()[level]; ok {
+	if name, ok := operations.MetadataReleases()[level]; ok {
 		return name
 	}
 	return fmt.Sprint("UNKNOWN ", level)
@@ -62,7 +62,7 @@ func levelName(feature string, level int16) string {
 // parseRelease returns the metadata.version that an option names, or the latest without the option. 4.0 and 4.0.1 stand for the last
 // version of 4.0.
 func parseRelease(r *optionReader, option string) int16 {
-	releases := cli.MetadataReleases()
+	releases := operations.MetadataReleases()
 	levels := sortedKeys(releases)
 	text := r.text(option, releases[levels[len(levels)-1]])
 	segments := strings.Split(text, ".")
@@ -79,7 +79,7 @@ func parseRelease(r *optionReader, option string) int16 {
 }
 
 func printVersionMapping(w io.Writer, metadata int16, name string) error {
-	fmt.Fprintf(w, "%s=%d (%s)\n", metadataVersion, metadata, cli.EscapeControl(name))
+	fmt.Fprintf(w, "%s=%d (%s)\n", metadataVersion, metadata, operations.EscapeControl(name))
 	for _, f := range releaseFeatures {
 		fmt.Fprintf(w, "%s=%d\n", f.name, f.defaultLevel(metadata))
 	}
@@ -89,7 +89,7 @@ func printVersionMapping(w io.Writer, metadata int16, name string) error {
 func printFeatureDependencies(w io.Writer, features []string) error {
 	for _, text := range features {
 		name, level, err := parseFeatureLevel(text)
-		release := cli.MetadataReleases()[level]
+		release := operations.MetadataReleases()[level]
 		i := slices.IndexFunc(releaseFeatures, func(f releaseFeature) bool { return f.name == name })
 		switch {
 		case err != nil:

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // offsetSpecs are the names of the timestamps -1, -2, ... of ListOffsets, each with the request version that introduced it.
@@ -137,7 +137,7 @@ func runGetOffsets(c *call) error {
 
 // printOffsets, unlike Kafka's tool, exits with 1 if it skips a partition.
 func printOffsets(a *admin, rules []partitionRule, timestamp int64) error {
-	topics, err := cli.ListTopics(a.ctx, a.target, cli.ListTopicsOptions{Internal: !a.has("exclude-internal-topics")})
+	topics, err := operations.ListTopics(a.ctx, a.target, operations.ListTopicsOptions{Internal: !a.has("exclude-internal-topics")})
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func printOffsets(a *admin, rules []partitionRule, timestamp int64) error {
 			fmt.Fprintf(a.Err, "Skip getting offsets for topic-partition %v due to error: %s\n", p, asJava(r.err).qualified())
 			err = exit(1)
 		} else if r.offset >= 0 {
-			fmt.Fprintf(a.Out, "%s:%d:%d\n", cli.EscapeControl(p.topic), p.partition, r.offset)
+			fmt.Fprintf(a.Out, "%s:%d:%d\n", operations.EscapeControl(p.topic), p.partition, r.offset)
 		}
 	}
 	return err

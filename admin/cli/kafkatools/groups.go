@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 var groupActions = []string{"list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"}
@@ -74,7 +74,7 @@ func failGroups(c *call, err error) int {
 
 // printGroupError reports a failure as Kafka's tools for groups do: on standard output, after an empty line.
 func printGroupError(w io.Writer, format string, args ...any) {
-	fmt.Fprintf(w, "\nError: %s\n", cli.EscapeControl(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(w, "\nError: %s\n", operations.EscapeControl(fmt.Sprintf(format, args...)))
 }
 
 func checkGroups(r *optionReader) error {
@@ -134,8 +134,8 @@ type groupsCommand struct {
 	*session
 	groups          []string // sorted
 	allGroups       bool
-	topics          []cli.PartitionSelection // of --delete-offsets
-	reset           cli.ResetOffsetsOptions
+	topics          []operations.PartitionSelection // of --delete-offsets
+	reset           operations.ResetOffsetsOptions
 	resetWarnings   []string
 	execute, export bool
 
@@ -184,7 +184,7 @@ func validateRegex(w io.Writer, text string) error {
 	if _, err := regexp.Compile(text); errors.As(err, &problem) {
 		verdict = "invalid: " + problem.Code.String()
 	}
-	_, err := fmt.Fprintf(w, "The regular expression `%s` is %s.\n", cli.EscapeControl(text), verdict)
+	_, err := fmt.Fprintf(w, "The regular expression `%s` is %s.\n", operations.EscapeControl(text), verdict)
 	return err
 }
 
@@ -196,6 +196,6 @@ func (c *groupsCommand) selectGroups() ([]string, error) {
 	if !c.allGroups {
 		return c.groups, nil
 	}
-	list, err := cli.ListGroups(c.ctx, c.target, cli.ListGroupsOptions{})
+	list, err := operations.ListGroups(c.ctx, c.target, operations.ListGroupsOptions{})
 	return list.Consuming(consumerGroupTypes...).Names(), err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func (c *groupsCommand) deleteGroups() error {
@@ -22,13 +22,13 @@ func (c *groupsCommand) deleteGroups() error {
 	for _, group := range groups {
 		err := c.ctx.Err()
 		if err == nil { // an interrupt waits for this request, so that its outcome is known
-			_, err = cli.DeleteGroups(context.WithoutCancel(c.ctx), c.target, cli.DeleteGroupsOptions{Groups: []string{group}})
+			_, err = operations.DeleteGroups(context.WithoutCancel(c.ctx), c.target, operations.DeleteGroupsOptions{Groups: []string{group}})
 		}
 		if err != nil {
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", cli.EscapeControl(group), asJava(err).qualified()))
+			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", operations.EscapeControl(group), asJava(err).qualified()))
 			continue
 		}
-		deleted = append(deleted, "'"+cli.EscapeControl(group)+"'")
+		deleted = append(deleted, "'"+operations.EscapeControl(group)+"'")
 	}
 	if len(failed) == 0 {
 		fmt.Fprintf(c.out, "Deletion of requested consumer groups (%s) was successful.\n", strings.Join(deleted, ", "))
@@ -45,7 +45,7 @@ func (c *groupsCommand) deleteGroups() error {
 // wholeTopic stands for the partitions of a topic that could not be described.
 const wholeTopic = -1
 
-// deleteOffsets sends OffsetDelete itself, because cli.DeleteGroupOffsets would also delete the offsets of a share group.
+// deleteOffsets sends OffsetDelete itself, because operations.DeleteGroupOffsets would also delete the offsets of a share group.
 func (c *groupsCommand) deleteOffsets() error {
 	group := c.groups[0]
 	ctx, cancel := context.WithTimeout(c.ctx, c.target.Timeout)
@@ -86,14 +86,14 @@ func (c *groupsCommand) printDeletedOffsets(group string, groupErr error, result
 	case is(groupErr, kerr.InvalidGroupID, kerr.GroupIDNotFound, kerr.GroupAuthorizationFailed, kerr.NonEmptyGroup):
 		printGroupError(c.out, "%s", asJava(groupErr).message)
 	case groupErr != nil:
-		printGroupError(c.out, "Encountered some unknown error: %s", cli.Explain(groupErr))
+		printGroupError(c.out, "Encountered some unknown error: %s", operations.Explain(groupErr))
 	case failed:
 		printGroupError(c.out, "Encountered some partition-level error, see the follow-up details.")
 	default:
-		fmt.Fprintf(c.out, "Request succeeded for deleting offsets from group %s.\n", cli.EscapeControl(group))
+		fmt.Fprintf(c.out, "Request succeeded for deleting offsets from group %s.\n", operations.EscapeControl(group))
 	}
 	row := func(topic, partition, status string) {
-		fmt.Fprintf(c.out, "\n%-*s %-10s %-15s", width, cli.EscapeControl(topic), partition, status)
+		fmt.Fprintf(c.out, "\n%-*s %-10s %-15s", width, operations.EscapeControl(topic), partition, status)
 	}
 	row("TOPIC", "PARTITION", "STATUS")
 	for _, p := range sortedPartitions(results) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func (c *groupsCommand) describeGroups() error {
@@ -18,18 +18,18 @@ func (c *groupsCommand) describeGroups() error {
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	o := cli.DescribeGroupsOptions{Groups: names, View: cli.GroupOffsets, CountOffsets: true}
+	o := operations.DescribeGroupsOptions{Groups: names, View: operations.GroupOffsets, CountOffsets: true}
 	show := c.printGroupOffsets
 	switch {
 	case c.members:
-		o.View, show = cli.GroupMembers, c.printGroupMembers
+		o.View, show = operations.GroupMembers, c.printGroupMembers
 	case c.state:
-		o.View, show = cli.GroupState, c.printGroupState
+		o.View, show = operations.GroupState, c.printGroupState
 	}
-	list, err := cli.DescribeGroups(c.ctx, c.target, o)
+	list, err := operations.DescribeGroups(c.ctx, c.target, o)
 	if is(err, kerr.GroupIDNotFound) {
 		for _, name := range o.Groups {
-			if !slices.ContainsFunc(list, func(g cli.GroupDescription) bool { return g.Group == name }) {
+			if !slices.ContainsFunc(list, func(g operations.GroupDescription) bool { return g.Group == name }) {
 				return javaError{groupNotFoundException, "Group " + name + " not found."}
 			}
 		}
@@ -46,9 +46,9 @@ func (c *groupsCommand) describeGroups() error {
 		g := &list[i]
 		switch g.State {
 		case "Empty":
-			fmt.Fprintf(c.err, "\nConsumer group '%s' has no active members.\n", cli.EscapeControl(g.Group))
+			fmt.Fprintf(c.err, "\nConsumer group '%s' has no active members.\n", operations.EscapeControl(g.Group))
 		case "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling":
-			fmt.Fprintf(c.err, "\nWarning: Consumer group '%s' is rebalancing.\n", cli.EscapeControl(g.Group))
+			fmt.Fprintf(c.err, "\nWarning: Consumer group '%s' is rebalancing.\n", operations.EscapeControl(g.Group))
 		}
 		show(g)
 	}
@@ -58,8 +58,8 @@ func (c *groupsCommand) describeGroups() error {
 const groupNotFoundException = "org.apache.kafka.common.errors.GroupIdNotFoundException"
 
 // checkConsumerGroup rejects a named group that --all-groups would not select.
-func checkConsumerGroup(g *cli.GroupDescription) error {
-	if len(cli.GroupList{{Type: g.Type, ProtocolType: g.ProtocolType}}.Consuming(consumerGroupTypes...)) > 0 {
+func checkConsumerGroup(g *operations.GroupDescription) error {
+	if len(operations.GroupList{{Type: g.Type, ProtocolType: g.ProtocolType}}.Consuming(consumerGroupTypes...)) > 0 {
 		return nil
 	}
 	return javaError{groupNotFoundException, fmt.Sprintf("Group %s is not a consumer group (%s).", g.Group, cmp.Or(g.ProtocolType, g.Type))}
@@ -93,11 +93,11 @@ func orMinus[T int32 | int64 | string](v *T) string {
 	if v == nil || any(*v) == "" {
 		return "-"
 	}
-	return cli.EscapeControl(fmt.Sprint(*v))
+	return operations.EscapeControl(fmt.Sprint(*v))
 }
 
 // printGroupOffsets prints the partitions of each member together, the largest assignment first, and then the unassigned ones.
-func (c *groupsCommand) printGroupOffsets(g *cli.GroupDescription) {
+func (c *groupsCommand) printGroupOffsets(g *operations.GroupDescription) {
 	if len(g.Partitions) == 0 {
 		return
 	}
@@ -105,14 +105,14 @@ func (c *groupsCommand) printGroupOffsets(g *cli.GroupDescription) {
 	for _, m := range g.Members {
 		assigned[m.MemberID] = countPartitions(m.Assignment)
 	}
-	slices.SortStableFunc(g.Partitions, func(a, b cli.GroupPartition) int {
+	slices.SortStableFunc(g.Partitions, func(a, b operations.GroupPartition) int {
 		return cmp.Or(cmp.Compare(assigned[b.MemberID], assigned[a.MemberID]), cmp.Compare(a.MemberID, b.MemberID))
 	})
 	widths := []int{15, 15, 10, 15, 15, 15, 15, 15, 15}
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"}}
 	for _, p := range g.Partitions {
 		rows = append(rows, []string{
-			cli.EscapeControl(g.Group), p.Topic, strconv.Itoa(int(p.Partition)), orMinus(p.LeaderEpoch()), orMinus(p.Committed), orMinus(p.LogEnd), orMinus(p.Lag),
+			operations.EscapeControl(g.Group), p.Topic, strconv.Itoa(int(p.Partition)), orMinus(p.LeaderEpoch()), orMinus(p.Committed), orMinus(p.LogEnd), orMinus(p.Lag),
 			orMinus(&p.MemberID), orMinus(&p.Host), orMinus(&p.ClientID),
 		})
 	}
@@ -142,14 +142,14 @@ func assignmentText(assignment map[string][]int32) string {
 	var topics []string
 	for topic, partitions := range assignment {
 		if len(partitions) > 0 {
-			topics = append(topics, cli.EscapeControl(topic)+":"+join(partitions, ","))
+			topics = append(topics, operations.EscapeControl(topic)+":"+join(partitions, ","))
 		}
 	}
 	slices.Sort(topics)
 	return cmp.Or(strings.Join(topics, ";"), "-")
 }
 
-func (c *groupsCommand) printGroupMembers(g *cli.GroupDescription) {
+func (c *groupsCommand) printGroupMembers(g *operations.GroupDescription) {
 	widths := []int{15, 15, 17, 15, 15, 15, 15, 20, 15, 20}
 	rows := [][]string{{
 		"GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS",
@@ -160,7 +160,7 @@ func (c *groupsCommand) printGroupMembers(g *cli.GroupDescription) {
 	for _, m := range g.Members {
 		static = static || m.InstanceID != ""
 		row := []string{
-			cli.EscapeControl(g.Group), cli.EscapeControl(m.MemberID), cli.EscapeControl(m.InstanceID), cli.EscapeControl(m.Host), cli.EscapeControl(m.ClientID),
+			operations.EscapeControl(g.Group), operations.EscapeControl(m.MemberID), operations.EscapeControl(m.InstanceID), operations.EscapeControl(m.Host), operations.EscapeControl(m.ClientID),
 			strconv.Itoa(countPartitions(m.Assignment)),
 		}
 		if target := m.Target(); target != nil {
@@ -186,12 +186,12 @@ func (c *groupsCommand) printGroupMembers(g *cli.GroupDescription) {
 	printColumns(c.out, widths, rows)
 }
 
-func (c *groupsCommand) printGroupState(g *cli.GroupDescription) {
-	coordinator := fmt.Sprintf("%s:%d  (%d)", cli.EscapeControl(g.Coordinator.Host), g.Coordinator.Port, g.Coordinator.ID)
+func (c *groupsCommand) printGroupState(g *operations.GroupDescription) {
+	coordinator := fmt.Sprintf("%s:%d  (%d)", operations.EscapeControl(g.Coordinator.Host), g.Coordinator.Port, g.Coordinator.ID)
 	widths := []int{15, 25, 20, 20, 15, 25}
 	rows := [][]string{
 		{"GROUP", "COORDINATOR (ID)", "ASSIGNMENT-STRATEGY", "STATE", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "#MEMBERS"},
-		{cli.EscapeControl(g.Group), coordinator, orMinus(&g.Assignor), g.State, orMinus(g.Epoch), orMinus(g.AssignmentEpoch()), strconv.Itoa(g.MemberCount)},
+		{operations.EscapeControl(g.Group), coordinator, orMinus(&g.Assignor), g.State, orMinus(g.Epoch), orMinus(g.AssignmentEpoch()), strconv.Itoa(g.MemberCount)},
 	}
 	if !c.verbose {
 		widths = dropColumns(widths, rows, 4, 6)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // listFilter reads the comma-separated values of an option, in any letter case. It returns nil if there are none.
@@ -25,7 +25,7 @@ func listFilter(r *optionReader, name, what, plural string, valid []string) (lis
 }
 
 func (c *groupsCommand) listGroups() error {
-	list, err := cli.ListGroups(c.ctx, c.target, cli.ListGroupsOptions{States: c.states})
+	list, err := operations.ListGroups(c.ctx, c.target, operations.ListGroupsOptions{States: c.states})
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (c *groupsCommand) listGroups() error {
 	}
 	width := 25
 	for _, g := range list {
-		row := []string{cli.EscapeControl(g.Group)}
+		row := []string{operations.EscapeControl(g.Group)}
 		if width = max(width, len(row[0])+10); c.showType {
 			row = append(row, strings.ToUpper(g.Type[:min(1, len(g.Type))])+g.Type[min(1, len(g.Type)):])
 		}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // resetOffsets plans the offsets of all groups before it commits any. So a mistake in the command line changes nothing, where Kafka's
@@ -15,7 +15,7 @@ func (c *groupsCommand) resetOffsets() error {
 	for _, warning := range c.resetWarnings {
 		fmt.Fprintln(c.err, "WARN: "+warning)
 	}
-	groups, err := cli.ResetEachGroup(c.ctx, c.target, c.reset)
+	groups, err := operations.ResetEachGroup(c.ctx, c.target, c.reset)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (c *groupsCommand) resetOffsets() error {
 			c.commitResetPlan(&groups[i])
 		}
 	}
-	return c.printReset(cli.NewOffsetReset(c.reset, groups), len(groups))
+	return c.printReset(operations.NewOffsetReset(c.reset, groups), len(groups))
 }
 
 func (c *groupsCommand) parseReset(r *optionReader) {
@@ -43,7 +43,7 @@ func (c *groupsCommand) parseReset(r *optionReader) {
 	if g.count("dry-run", "execute") == 0 {
 		c.resetWarnings = append(c.resetWarnings, "No action will be performed as the --execute option is missing.")
 	}
-	c.reset = cli.ResetOffsetsOptions{Groups: c.groups, AllGroups: c.allGroups, Types: consumerGroupTypes, AsKafka: true}
+	c.reset = operations.ResetOffsetsOptions{Groups: c.groups, AllGroups: c.allGroups, Types: consumerGroupTypes, AsKafka: true}
 	scope := r.first("from-file", "all-topics", "topic")
 	for _, other := range []string{"all-topics", "topic"} {
 		if other != scope && g.has(other) {
@@ -58,21 +58,21 @@ func (c *groupsCommand) parseReset(r *optionReader) {
 }
 
 // checkResetPlan reports a group that is skipped, and returns an error if the whole command must fail.
-func (c *groupsCommand) checkResetPlan(g cli.GroupReset) error {
+func (c *groupsCommand) checkResetPlan(g operations.GroupReset) error {
 	if d := g.Description; d != nil && d.Type != "streams" { // Kafka's tool resets a streams group that is named
 		if err := checkConsumerGroup(d); err != nil {
 			return err
 		}
 	}
 	switch {
-	case errors.Is(g.Err, cli.ErrGroupActive):
+	case errors.Is(g.Err, operations.ErrGroupActive):
 		printGroupError(c.out, "Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", g.Group, g.Description.State)
-	case errors.Is(g.Err, cli.ErrNothingToReset) && c.reset.To.File != "":
+	case errors.Is(g.Err, operations.ErrNothingToReset) && c.reset.To.File != "":
 		printGroupError(c.out, "No reset plan for group %s found", g.Group)
-	case errors.Is(g.Err, cli.ErrNothingToReset):
+	case errors.Is(g.Err, operations.ErrNothingToReset):
 		c.warn("Group " + g.Group + " has no committed offsets")
-	case errors.Is(g.Err, cli.ErrNoOffset):
-		return usagef("Cannot shift the offsets of group %s: %s", g.Group, cli.Explain(g.Err))
+	case errors.Is(g.Err, operations.ErrNoOffset):
+		return usagef("Cannot shift the offsets of group %s: %s", g.Group, operations.Explain(g.Err))
 	default:
 		return g.Err
 	}
@@ -80,7 +80,7 @@ func (c *groupsCommand) checkResetPlan(g cli.GroupReset) error {
 }
 
 // commitResetPlan commits the planned offsets of a group, and keeps those that the coordinator accepted.
-func (c *groupsCommand) commitResetPlan(g *cli.GroupReset) {
+func (c *groupsCommand) commitResetPlan(g *operations.GroupReset) {
 	if len(g.Offsets) == 0 {
 		return
 	}
@@ -88,19 +88,19 @@ func (c *groupsCommand) commitResetPlan(g *cli.GroupReset) {
 	if err != nil {
 		g.Offsets = nil
 	} else { // an interrupt waits for this commit, so that its outcome is known
-		g.Offsets, err = cli.CommitReset(context.WithoutCancel(c.ctx), c.target, g.Group, g.Offsets)
+		g.Offsets, err = operations.CommitReset(context.WithoutCancel(c.ctx), c.target, g.Group, g.Offsets)
 	}
 	if err != nil {
-		printGroupError(c.out, "Resetting the offsets of group '%s' failed due to %s", g.Group, cli.Explain(err))
+		printGroupError(c.out, "Resetting the offsets of group '%s' failed due to %s", g.Group, operations.Explain(err))
 	}
 }
 
-func (c *groupsCommand) printReset(r *cli.OffsetReset, groups int) error {
+func (c *groupsCommand) printReset(r *operations.OffsetReset, groups int) error {
 	for _, warning := range r.Warnings() {
 		c.warn(warning)
 	}
 	if c.export {
-		if err := cli.WriteResetCSV(c.out, r); err != nil {
+		if err := operations.WriteResetCSV(c.out, r); err != nil {
 			return err
 		}
 	} else if groups > 0 {
@@ -111,7 +111,7 @@ func (c *groupsCommand) printReset(r *cli.OffsetReset, groups int) error {
 		}
 		fmt.Fprintf(c.out, "\n%-*s %-*s %-10s %s", group, "GROUP", topic, "TOPIC", "PARTITION", "NEW-OFFSET")
 		for _, p := range r.Offsets {
-			fmt.Fprintf(c.out, "\n%-*s %-*s %-10d %d", group, cli.EscapeControl(p.Group), topic, p.Topic, p.Partition, p.Offset)
+			fmt.Fprintf(c.out, "\n%-*s %-*s %-10d %d", group, operations.EscapeControl(p.Group), topic, p.Topic, p.Partition, p.Offset)
 		}
 	}
 	_, err := fmt.Fprintln(c.out)

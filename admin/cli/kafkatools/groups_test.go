@@ -4,17 +4,17 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func TestMembersArePrintedInKafkasColumns(t *testing.T) {
 	var out bytes.Buffer
 	c := &groupsCommand{session: &session{out: &out}}
 	committed, end, lag := int64(4), int64(5), int64(1)
-	g := &cli.GroupDescription{
+	g := &operations.GroupDescription{
 		Group:   "billing",
-		Members: []cli.GroupMember{{MemberID: "consumer-1-0123456789", InstanceID: "a", ClientID: "c", Host: "/127.0.0.1", Assignment: map[string][]int32{"orders": {0, 1}}}},
-		Partitions: []cli.GroupPartition{{
+		Members: []operations.GroupMember{{MemberID: "consumer-1-0123456789", InstanceID: "a", ClientID: "c", Host: "/127.0.0.1", Assignment: map[string][]int32{"orders": {0, 1}}}},
+		Partitions: []operations.GroupPartition{{
 			Topic: "orders", Partition: 1, Committed: &committed, LogEnd: &end, Lag: &lag, MemberID: "consumer-1-0123456789", Host: "/127.0.0.1", ClientID: "c",
 		}},
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // job is a command line that has been parsed and validated. It has no access to the options, so every usage error is found before
@@ -27,10 +27,10 @@ type session struct {
 	kmsg.Requestor // any broker, or the active controller
 	ctx            context.Context
 	client         *kgo.Client
-	target         cli.Target
+	target         operations.Target
 	out, err       io.Writer
 	warn           func(text string)
-	reach          func(cli.Target) error // waits for a broker; for jobs that create their own clients
+	reach          func(operations.Target) error // waits for a broker; for jobs that create their own clients
 }
 
 // runJob makes the run function of a tool from its parser.
@@ -48,7 +48,7 @@ func runJob(parse func(*optionReader) job) func(*call) error {
 		}
 		c.timeout = r.requestTimeout
 		s := &session{ctx: c.ctx, out: c.Out, err: c.Err, warn: func(text string) { c.warn(c.tool.class, text) }}
-		s.reach = func(t cli.Target) error { return c.reach(c.ctx, t, "metadata") }
+		s.reach = func(t operations.Target) error { return c.reach(c.ctx, t, "metadata") }
 		if j.request == "" {
 			return j.run(s)
 		}
@@ -137,7 +137,7 @@ func (r *optionReader) timeout() time.Duration {
 }
 
 // resetTo reads the options that choose new offsets.
-func (r *optionReader) resetTo() cli.ResetTo {
+func (r *optionReader) resetTo() operations.ResetTo {
 	g := r.given
 	r.rejectBlank(resetScenarios...)
 	for _, scenario := range resetScenarios {
@@ -145,7 +145,7 @@ func (r *optionReader) resetTo() cli.ResetTo {
 	}
 	r.integer("to-offset", 0, 64)
 	r.integer("shift-by", 0, 64)
-	to := cli.ResetTo{
+	to := operations.ResetTo{
 		Earliest: g.has("to-earliest"), Latest: g.has("to-latest"), Current: g.has("to-current"),
 		Offset: r.text("to-offset", ""), ShiftBy: r.text("shift-by", ""), Datetime: r.text("to-datetime", ""), Duration: r.text("by-duration", ""),
 		File: r.text("from-file", ""),
@@ -160,7 +160,7 @@ func (r *optionReader) resetTo() cli.ResetTo {
 	return to
 }
 
-// The forms that Kafka's tools accept. Package cli accepts more, and would read the date 20260131 as milliseconds.
+// The forms that Kafka's tools accept. Package operations accepts more, and would read the date 20260131 as milliseconds.
 var (
 	kafkaDatetime = regexp.MustCompile(`^\d+-\d+-\d+T\d+:\d+:\d+\.\d+`)
 	kafkaDuration = regexp.MustCompile(`^-?[Pp]`)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -104,7 +104,7 @@ func (q *quorumState) printStatus(w io.Writer, clusterID string) {
 		lagTime = -1
 	}
 	line := func(name string, value any) { fmt.Fprintf(w, "%-24s%v\n", name+":", value) }
-	line("ClusterId", cli.EscapeControl(clusterID))
+	line("ClusterId", operations.EscapeControl(clusterID))
 	line("LeaderId", q.LeaderID)
 	line("LeaderEpoch", q.LeaderEpoch)
 	line("HighWatermark", q.HighWatermark)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // option is a flag of a tool.
@@ -242,7 +242,7 @@ func (t *tool) help(w io.Writer) {
 			left = ""
 		}
 		for _, line := range wrap(text, total-width) {
-			fmt.Fprintf(w, "%-*s%s\n", width, left, cli.EscapeControl(line))
+			fmt.Fprintf(w, "%-*s%s\n", width, left, operations.EscapeControl(line))
 			left = ""
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type topicPartition struct {
@@ -18,7 +18,7 @@ type topicPartition struct {
 }
 
 func (p topicPartition) String() string {
-	return fmt.Sprintf("%s-%d", cli.EscapeControl(p.topic), p.partition)
+	return fmt.Sprintf("%s-%d", operations.EscapeControl(p.topic), p.partition)
 }
 
 func (p topicPartition) compare(q topicPartition) int {
@@ -58,10 +58,10 @@ func javaSplit(text, separator string) []string {
 }
 
 // topicSelections reads the values of --topic in the form TOPIC[:PARTITION,PARTITION].
-func (r *optionReader) topicSelections() (selections []cli.PartitionSelection) {
+func (r *optionReader) topicSelections() (selections []operations.PartitionSelection) {
 	for _, text := range r.given.values["topic"] {
 		if !strings.Contains(text, ":") {
-			selections = append(selections, cli.PartitionSelection{Topic: text})
+			selections = append(selections, operations.PartitionSelection{Topic: text})
 			continue
 		}
 		parts := javaSplit(text, ":")
@@ -69,7 +69,7 @@ func (r *optionReader) topicSelections() (selections []cli.PartitionSelection) {
 			r.fail(usagef("Invalid topic arg '%s', expected topic name and partitions", text))
 			return nil
 		}
-		selection := cli.PartitionSelection{Topic: parts[0]}
+		selection := operations.PartitionSelection{Topic: parts[0]}
 		for _, item := range javaSplit(parts[1], ",") {
 			partition, err := strconv.ParseInt(item, 10, 32)
 			if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func consumerPerfTool() *tool {
@@ -44,10 +44,10 @@ func consumerPerfTool() *tool {
 	}
 }
 
-// consumerPerf is a cli.RecordSink that counts records.
+// consumerPerf is a operations.RecordSink that counts records.
 type consumerPerf struct {
-	target            cli.Target
-	options           cli.MemberOptions
+	target            operations.Target
+	options           operations.MemberOptions
 	timeout, interval time.Duration
 	detailed, header  bool
 	formatTime        func(time.Time) string
@@ -76,8 +76,8 @@ func parseConsumerPerf(r *optionReader) job {
 	r.rejectBlank("topic", "include", "group")
 	p := &consumerPerf{
 		timeout: r.millis("timeout", 10_000), interval: r.millis("reporting-interval", 5000), detailed: g.has("show-detailed-stats"), header: !g.has("hide-header"),
-		options: cli.MemberOptions{
-			ReadOptions: cli.NewReadOptions(""), Topics: []string{r.text("topic", "")}, Regex: g.has("include"),
+		options: operations.MemberOptions{
+			ReadOptions: operations.NewReadOptions(""), Topics: []string{r.text("topic", "")}, Regex: g.has("include"),
 			Group: r.text("group", fmt.Sprint("perf-consumer-", rand.IntN(100_000))),
 		},
 	}
@@ -89,7 +89,7 @@ func parseConsumerPerf(r *optionReader) job {
 	if g.has("from-latest") {
 		start = "latest"
 	}
-	p.options.Start, err = cli.ParseStart(start)
+	p.options.Start, err = operations.ParseStart(start)
 	r.fail(err)
 	if p.options.Regex {
 		pattern, err := wholeMatch(r.text("include", ""))
@@ -130,7 +130,7 @@ func (p *consumerPerf) run(s *session) error {
 	p.idle = time.AfterFunc(p.timeout, stop)
 	defer p.idle.Stop()
 	p.target.Options = append(p.target.Options, kgo.WithHooks(&p.joining))
-	_, err := cli.ReadAsMember(ctx, p.target, p.options, p)
+	_, err := operations.ReadAsMember(ctx, p.target, p.options, p)
 	incomplete := p.current.records < p.options.Count
 	if err != nil && (!incomplete || ctx.Err() == nil) { // otherwise the timeout or an interrupt has ended the reading
 		return err
@@ -152,14 +152,14 @@ func (p *consumerPerf) run(s *session) error {
 	return nil
 }
 
-// Record implements cli.RecordSink.
+// Record implements operations.RecordSink.
 func (p *consumerPerf) Record(r *kgo.Record) error {
 	p.current.records++
 	p.current.bytes += int64(len(r.Key) + len(r.Value))
 	return nil
 }
 
-// Flush implements cli.RecordSink. It is called after each poll.
+// Flush implements operations.RecordSink. It is called after each poll.
 func (p *consumerPerf) Flush() error {
 	if p.current.records == p.flushed {
 		return nil

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 )
 
@@ -69,8 +69,8 @@ func repeatPropertyOption(args []string) (expanded []string) {
 
 // producerPerf is one run of the load.
 type producerPerf struct {
-	target          cli.Target
-	options         cli.SendOptions
+	target          operations.Target
+	options         operations.SendOptions
 	records         *perfRecords
 	count, warmup   int64
 	rate            float64       // records per second; negative: unlimited
@@ -151,7 +151,7 @@ func (p *producerPerf) configure(r *optionReader, s *settings) {
 	r.fail(s.finish())
 }
 
-// OnNewClient implements kgo.HookNewClient. Transactions need the client that cli.ProduceRecords creates.
+// OnNewClient implements kgo.HookNewClient. Transactions need the client that operations.ProduceRecords creates.
 func (p *producerPerf) OnNewClient(client *kgo.Client) { p.client = client }
 
 // drainTimeout limits the wait for acknowledgements after an interrupt.
@@ -173,7 +173,7 @@ func (p *producerPerf) run(s *session) error {
 	drain, abandon := context.WithCancel(context.WithoutCancel(s.ctx))
 	defer abandon()
 	defer context.AfterFunc(s.ctx, func() { time.AfterFunc(drainTimeout, abandon) })()
-	summary, err := cli.ProduceRecords(drain, p.target, p.options, func() (*kgo.Record, error) { return p.next(s.ctx, drain, s.out) })
+	summary, err := operations.ProduceRecords(drain, p.target, p.options, func() (*kgo.Record, error) { return p.next(s.ctx, drain, s.out) })
 	if summary == nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (p *producerPerf) cycleTransaction(ctx context.Context, done bool) error {
 	return err
 }
 
-func (p *producerPerf) acknowledge(r cli.ProducedRecord) {
+func (p *producerPerf) acknowledge(r operations.ProducedRecord) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // producerFlags are the options that set a producer property. A later one takes precedence.
@@ -41,7 +41,7 @@ func producerTool() *tool {
 		run: runProducer, runsUntilStopped: true,
 		fail: func(c *call, err error) int {
 			e := asJava(err)
-			fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", e.class, cli.EscapeControl(e.message))
+			fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", e.class, operations.EscapeControl(e.message))
 			return 1
 		},
 	}
@@ -97,13 +97,13 @@ func runProducer(c *call) error {
 }
 
 // produce sends the input. Unlike in Kafka, a failed record makes the exit code 1 even without --sync.
-func (c *call) produce(t cli.Target, o cli.SendOptions, reader *lineReader) error {
+func (c *call) produce(t operations.Target, o operations.SendOptions, reader *lineReader) error {
 	next := reader.next
 	if c.has("sync") {
 		previous := make(chan error, 1)
 		previous <- nil
 		o.Linger = 0
-		o.PerRecord = func(r cli.ProducedRecord) { previous <- r.Err }
+		o.PerRecord = func(r operations.ProducedRecord) { previous <- r.Err }
 		next = func() (*kgo.Record, error) {
 			if <-previous != nil {
 				return nil, io.EOF // the summary has the error
@@ -111,7 +111,7 @@ func (c *call) produce(t cli.Target, o cli.SendOptions, reader *lineReader) erro
 			return reader.next()
 		}
 	}
-	summary, err := cli.ProduceRecords(c.ctx, t, o, next)
+	summary, err := operations.ProduceRecords(c.ctx, t, o, next)
 	if summary == nil || summary.Failed == 0 {
 		return err
 	}

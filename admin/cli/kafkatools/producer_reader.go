@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // lineReader parses [HEADERS delimiter][KEY separator]VALUE, with the properties of Kafka's LineMessageReader.
@@ -33,7 +34,7 @@ func newLineReader(c *call) (*lineReader, error) {
 		return nil, err
 	}
 	r := &lineReader{
-		lines:    cli.NewLineScanner(c.In, maxInput),
+		lines:    operations.NewLineScanner(c.In, maxInput),
 		parseKey: s.flag("parse.key", false), parseHeaders: s.flag("parse.headers", false), ignoreError: s.flag("ignore.error", false),
 		keySeparator: s.raw("key.separator", "\t"), headersDelimiter: s.raw("headers.delimiter", "\t"), headersKeySeparator: s.raw("headers.key.separator", ":"),
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func TestLinesBecomeRecords(t *testing.T) {
@@ -42,7 +43,7 @@ func TestLinesBecomeRecords(t *testing.T) {
 	o := cli.NewConsumeOptions("lines")
 	o.UntilEnd, o.Template = true, `%k|%s\n`
 	var got bytes.Buffer
-	if _, err := cli.Consume(t.Context(), cli.Target{Bootstrap: c.ListenAddrs()}, o, &got); err != nil || got.String() != "|a\n|\n|b\nk|v:w\nk|v\n|c\n" {
+	if _, err := cli.Consume(t.Context(), operations.Target{Bootstrap: c.ListenAddrs()}, o, &got); err != nil || got.String() != "|a\n|\n|b\nk|v:w\nk|v\n|c\n" {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }

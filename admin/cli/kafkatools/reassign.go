@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func reassignTool() *tool {
@@ -238,7 +238,7 @@ func (r *reassigner) alter(target assignment, heading string) error {
 	}
 	fmt.Fprintln(r.Out, heading)
 	for _, p := range sortedPartitions(failed) {
-		fmt.Fprintf(r.Out, "%v: %s\n", p, cli.EscapeControl(failed[p].Error()))
+		fmt.Fprintf(r.Out, "%v: %s\n", p, operations.EscapeControl(failed[p].Error()))
 	}
 	return exit(1)
 }

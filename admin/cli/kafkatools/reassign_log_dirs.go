@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 )
 
@@ -105,7 +105,7 @@ func (r *reassigner) moveOnBroker(broker int32, pending replicaDirs) error {
 	for _, result := range results.Sorted() {
 		moved := replica{topicPartition{result.Topic, result.Partition}, broker}
 		if result.Err == nil {
-			fmt.Fprintf(r.Out, "Successfully started moving log directory to %s for replica %v with broker %d \n", cli.EscapeControl(pending[moved]), moved.topicPartition, broker)
+			fmt.Fprintf(r.Out, "Successfully started moving log directory to %s for replica %v with broker %d \n", operations.EscapeControl(pending[moved]), moved.topicPartition, broker)
 			delete(pending, moved)
 		} else if !is(result.Err, kerr.ReplicaNotAvailable) {
 			return commandFailed("Failed to alter dir for %v: %s", moved, asJava(result.Err).message)
@@ -136,7 +136,7 @@ func (r *reassigner) verifyMoves() (moving bool, err error) {
 			line = fmt.Sprintf("Partition %v on broker %d is being moved to log dir %s instead of %s.", m.topicPartition, m.broker, future[m], target)
 		}
 		moving = moving || current[m] == "" || future[m] != ""
-		lines = append(lines, cli.EscapeControl(line))
+		lines = append(lines, operations.EscapeControl(line))
 	}
 	fmt.Fprintln(r.Out, strings.Join(lines, "\n"))
 	return moving, nil

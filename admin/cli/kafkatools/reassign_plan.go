@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // assignment has the replicas of partitions, the preferred leader first.
@@ -94,7 +94,7 @@ func (pl plan) String() string {
 
 // currentAssignment describes at least one topic. With --verify, a deleted topic is no error.
 func currentAssignment(a *admin, topics []string) (assignment, error) {
-	metadata, err := kadm.NewClient(a.client).Metadata(cli.Fresh(a.ctx), topics...)
+	metadata, err := kadm.NewClient(a.client).Metadata(operations.Fresh(a.ctx), topics...)
 	if err != nil {
 		return nil, err
 	}

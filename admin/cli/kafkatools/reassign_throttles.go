@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 const (
@@ -20,15 +20,15 @@ const (
 
 // configure sets properties of a resource to one value, or removes them if that is nil.
 func (r *reassigner) configure(kind, name string, value *string, keys ...string) error {
-	o := cli.AlterConfigsOptions{Resource: cli.ConfigResource{Kind: kind, Name: name}, Blind: true}
-	op := cli.ConfigSet
+	o := operations.AlterConfigsOptions{Resource: operations.ConfigResource{Kind: kind, Name: name}, Blind: true}
+	op := operations.ConfigSet
 	if value == nil {
-		op = cli.ConfigUnset
+		op = operations.ConfigUnset
 	}
 	for _, key := range keys {
-		o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: op, Value: value})
+		o.Changes = append(o.Changes, operations.ConfigChange{Name: key, Op: op, Value: value})
 	}
-	_, err := cli.AlterConfigs(r.ctx, r.target, o)
+	_, err := operations.AlterConfigs(r.ctx, r.target, o)
 	return err
 }
 
@@ -106,7 +106,7 @@ func (r *reassigner) clearThrottles() error {
 		return err
 	}
 	topics := r.plan.replicas.topics()
-	fmt.Fprintf(r.Out, "Clearing topic-level throttles on topic%s %s\n", plural(len(topics)), cli.EscapeControl(join(topics, ",")))
+	fmt.Fprintf(r.Out, "Clearing topic-level throttles on topic%s %s\n", plural(len(topics)), operations.EscapeControl(join(topics, ",")))
 	var first error
 	for _, topic := range topics { // a deleted topic must not leave the others throttled
 		first = cmp.Or(first, r.configure("topic", topic, nil, leaderReplicas, followerReplicas))

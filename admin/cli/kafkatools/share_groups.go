@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 var (
@@ -54,7 +54,7 @@ func shareGroupsTool() *tool {
 			if e.class == terseException || e.class == configException {
 				return failTerse(c, err)
 			}
-			text := cli.EscapeControl(e.message)
+			text := operations.EscapeControl(e.message)
 			if c.has("describe") {
 				text = e.qualified()
 			}
@@ -69,12 +69,12 @@ func shareGroupsTool() *tool {
 type shareCommand struct {
 	groups          []string // sorted; exactly one for the actions on offsets
 	allGroups       bool
-	topics          []string                 // sorted
-	partitions      []cli.PartitionSelection // the same for a reset
+	topics          []string                        // sorted
+	partitions      []operations.PartitionSelection // the same for a reset
 	allTopics       bool
 	view            string   // members, state, or empty
 	states          []string // the filter of --list; empty: none
-	to              cli.ResetTo
+	to              operations.ResetTo
 	verbose         bool
 	execute, export bool
 }
@@ -167,9 +167,9 @@ func parseShareStates(r *optionReader) []string {
 }
 
 // shareGroups lists the share groups in some states, or all of them. Brokers before Kafka 3.8 ignore the filter by type.
-func shareGroups(s *session, states ...string) (cli.GroupList, error) {
-	groups, err := cli.ListGroups(s.ctx, s.target, cli.ListGroupsOptions{Types: []string{"share"}, States: states})
-	return slices.DeleteFunc(groups, func(g cli.GroupSummary) bool { return !strings.EqualFold(g.Type, "share") }), err
+func shareGroups(s *session, states ...string) (operations.GroupList, error) {
+	groups, err := operations.ListGroups(s.ctx, s.target, operations.ListGroupsOptions{Types: []string{"share"}, States: states})
+	return slices.DeleteFunc(groups, func(g operations.GroupSummary) bool { return !strings.EqualFold(g.Type, "share") }), err
 }
 
 // selected returns the groups of --group or --all-groups, sorted.
@@ -192,7 +192,7 @@ func (o *shareCommand) list(s *session) error {
 	}
 	if o.view != "state" {
 		for _, g := range groups {
-			fmt.Fprintln(s.out, cli.EscapeControl(g.Group))
+			fmt.Fprintln(s.out, operations.EscapeControl(g.Group))
 		}
 		return nil
 	}
@@ -202,21 +202,21 @@ func (o *shareCommand) list(s *session) error {
 	}
 	fmt.Fprintf(s.out, "%-*s STATE\n", width, "GROUP")
 	for _, g := range groups {
-		fmt.Fprintf(s.out, "%-*s %s\n", width, cli.EscapeControl(g.Group), cli.EscapeControl(g.State))
+		fmt.Fprintf(s.out, "%-*s %s\n", width, operations.EscapeControl(g.Group), operations.EscapeControl(g.State))
 	}
 	return nil
 }
 
 // deleteShareGroup checks the type first, because DeleteGroups deletes groups of every type.
-func deleteShareGroup(s *session, name string, all cli.GroupList) error {
-	i := slices.IndexFunc(all, func(g cli.GroupSummary) bool { return g.Group == name })
+func deleteShareGroup(s *session, name string, all operations.GroupList) error {
+	i := slices.IndexFunc(all, func(g operations.GroupSummary) bool { return g.Group == name })
 	switch {
 	case i < 0:
 		return javaError{"org.apache.kafka.common.errors.GroupIdNotFoundException", "Group '" + name + "' is not a share group."}
 	case all[i].State != "Empty":
 		return javaError{"org.apache.kafka.common.errors.GroupNotEmptyException", "Share group '" + name + "' is not EMPTY."}
 	}
-	_, err := cli.DeleteGroups(s.ctx, s.target, cli.DeleteGroupsOptions{Groups: []string{name}})
+	_, err := operations.DeleteGroups(s.ctx, s.target, operations.DeleteGroupsOptions{Groups: []string{name}})
 	return err
 }
 
@@ -232,10 +232,10 @@ func (o *shareCommand) delete(s *session) error {
 	var deleted, failed []string
 	for _, name := range names {
 		if err := deleteShareGroup(s, name, all); err != nil {
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", cli.EscapeControl(name), asJava(err).qualified()))
+			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", operations.EscapeControl(name), asJava(err).qualified()))
 			continue
 		}
-		deleted = append(deleted, "'"+cli.EscapeControl(name)+"'")
+		deleted = append(deleted, "'"+operations.EscapeControl(name)+"'")
 	}
 	if len(failed) == 0 {
 		fmt.Fprintf(s.out, "Deletion of requested share groups (%s) was successful.\n", strings.Join(deleted, ", "))

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 type shareGroup struct {
@@ -62,7 +62,7 @@ func (o *shareCommand) describe(s *session) error {
 	}
 	for _, g := range groups {
 		if g.GroupState == "Empty" && o.view != "" {
-			fmt.Fprintf(s.err, "\nShare group '%s' has no active members.\n", cli.EscapeControl(g.GroupID))
+			fmt.Fprintf(s.err, "\nShare group '%s' has no active members.\n", operations.EscapeControl(g.GroupID))
 		}
 		switch o.view {
 		case "members":
@@ -93,7 +93,7 @@ func (o *shareCommand) printTable(w io.Writer, columns []shareColumn, rows [][]a
 		}
 		cells := []string{column.title}
 		for _, row := range rows {
-			cell := cli.EscapeControl(fmt.Sprint(row[i]))
+			cell := operations.EscapeControl(fmt.Sprint(row[i]))
 			column.width = max(column.width, utf8.RuneCountInString(cell))
 			cells = append(cells, cell)
 		}
@@ -113,7 +113,7 @@ func (o *shareCommand) printOffsets(s *session, group string) error {
 		return err
 	}
 	if len(offsets) == 0 {
-		fmt.Fprintf(s.out, "\nShare group '%s' has no offset information.\n", cli.EscapeControl(group))
+		fmt.Fprintf(s.out, "\nShare group '%s' has no offset information.\n", operations.EscapeControl(group))
 		return nil
 	}
 	var rows [][]any

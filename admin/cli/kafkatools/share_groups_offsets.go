@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func (o *shareCommand) resetOffsets(s *session) error {
@@ -24,9 +24,9 @@ func (o *shareCommand) resetOffsets(s *session) error {
 		return terse("Share group '%s' is not empty.", group)
 	}
 	plan, err := o.plan(s)
-	var usage *cli.UsageError
+	var usage *operations.UsageError
 	if errors.As(err, &usage) && o.to.Datetime == "" {
-		return usageError(cli.Explain(err))
+		return usageError(operations.Explain(err))
 	}
 	if err != nil {
 		return err
@@ -48,8 +48,8 @@ func (o *shareCommand) resetOffsets(s *session) error {
 	return err
 }
 
-func (o *shareCommand) plan(s *session) ([]cli.PlannedOffset, error) {
-	p := cli.PlanOffsetsOptions{Group: o.groups[0], Partitions: o.partitions, To: o.to, Current: map[string]map[int32]int64{}}
+func (o *shareCommand) plan(s *session) ([]operations.PlannedOffset, error) {
+	p := operations.PlanOffsetsOptions{Group: o.groups[0], Partitions: o.partitions, To: o.to, Current: map[string]map[int32]int64{}}
 	if o.to.Current || o.allTopics {
 		offsets, err := shareOffsets(s, p.Group)
 		if err != nil {
@@ -57,7 +57,7 @@ func (o *shareCommand) plan(s *session) ([]cli.PlannedOffset, error) {
 		}
 		for _, at := range offsets {
 			if o.allTopics {
-				p.Partitions = append(p.Partitions, cli.PartitionSelection{Topic: at.Topic, Partitions: []int32{at.Partition}})
+				p.Partitions = append(p.Partitions, operations.PartitionSelection{Topic: at.Topic, Partitions: []int32{at.Partition}})
 			}
 			if p.Current[at.Topic] == nil {
 				p.Current[at.Topic] = map[int32]int64{}
@@ -67,11 +67,11 @@ func (o *shareCommand) plan(s *session) ([]cli.PlannedOffset, error) {
 			}
 		}
 	}
-	return cli.PlanOffsets(s.ctx, s.target, p)
+	return operations.PlanOffsets(s.ctx, s.target, p)
 }
 
 // alterShareOffsets returns the part of the plan that took effect, and an error that names the other partitions.
-func alterShareOffsets(s *session, group string, plan []cli.PlannedOffset) ([]cli.PlannedOffset, error) {
+func alterShareOffsets(s *session, group string, plan []operations.PlannedOffset) ([]operations.PlannedOffset, error) {
 	const alterFailed = "Failed altering group offsets for the following partitions: "
 	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	req.GroupID = group
@@ -96,7 +96,7 @@ func alterShareOffsets(s *session, group string, plan []cli.PlannedOffset) ([]cl
 			results[topicPartition{t.Topic, p.Partition}] = responseError(p.ErrorCode, p.ErrorMessage)
 		}
 	}
-	var altered []cli.PlannedOffset
+	var altered []operations.PlannedOffset
 	var failed []string
 	for _, p := range plan {
 		key := topicPartition{p.Topic, p.Partition}
@@ -112,7 +112,7 @@ func alterShareOffsets(s *session, group string, plan []cli.PlannedOffset) ([]cl
 	return altered, err
 }
 
-func (o *shareCommand) printPlan(w io.Writer, plan []cli.PlannedOffset) {
+func (o *shareCommand) printPlan(w io.Writer, plan []operations.PlannedOffset) {
 	if o.export || len(plan) == 0 {
 		for _, p := range plan {
 			fmt.Fprintf(w, "%s,%d,%d\n", p.Topic, p.Partition, p.Offset)
@@ -139,7 +139,7 @@ func (o *shareCommand) deleteOffsets(s *session) error {
 	}
 	groupErr := responseError(resp.ErrorCode, resp.ErrorMessage)
 	if groupErr != nil {
-		fmt.Fprintf(s.out, "\nError: %s\n", cli.EscapeControl(groupErr.Error()))
+		fmt.Fprintf(s.out, "\nError: %s\n", operations.EscapeControl(groupErr.Error()))
 	}
 	var rows [][]any
 	for _, topic := range o.topics {

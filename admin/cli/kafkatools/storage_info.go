@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // printStorageInfo prints the meta.properties of log directories. It fails if it finds a problem.
@@ -51,7 +51,7 @@ func printStorageInfo(w io.Writer, dirs []string) error {
 				pairs = append(pairs, key+"="+value)
 			}
 		}
-		fmt.Fprintf(w, "Found metadata: {%s}\n\n", cli.EscapeControl(strings.Join(pairs, ", ")))
+		fmt.Fprintf(w, "Found metadata: {%s}\n\n", operations.EscapeControl(strings.Join(pairs, ", ")))
 	}
 	printStorageList(w, "Found problem:", "Found problems:", problems)
 	if len(problems) > 0 {
@@ -70,7 +70,7 @@ func printStorageList(w io.Writer, singular, plural string, items []string) {
 	}
 	fmt.Fprintln(w, heading)
 	for _, item := range items {
-		fmt.Fprintln(w, "  "+cli.EscapeControl(item))
+		fmt.Fprintln(w, "  "+operations.EscapeControl(item))
 	}
 	fmt.Fprintln(w)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func streamsResetTool() *tool {
@@ -54,13 +54,13 @@ type streamsReset struct {
 	force, dryRun                 bool
 	application                   string
 	input, intermediate, internal []string // as given
-	to                            cli.ResetTo
+	to                            operations.ResetTo
 
 	existing   []string // the topics of the cluster
-	inputPlan  []cli.PlannedOffset
-	skipPlan   []cli.PlannedOffset // of the intermediate topics
+	inputPlan  []operations.PlannedOffset
+	skipPlan   []operations.PlannedOffset // of the intermediate topics
 	deletePlan []string
-	members    []cli.GroupMember
+	members    []operations.GroupMember
 }
 
 func parseStreamsReset(r *optionReader) job {
@@ -104,7 +104,7 @@ func parseStreamsReset(r *optionReader) job {
 
 // checkMembers rejects a running application. Unlike Kafka's tool, it also sees those that use the streams protocol (KIP-1071).
 func (s *streamsReset) checkMembers() error {
-	groups, err := cli.DescribeGroups(s.ctx, s.target, cli.DescribeGroupsOptions{Groups: []string{s.application}, View: cli.GroupMembers})
+	groups, err := operations.DescribeGroups(s.ctx, s.target, operations.DescribeGroupsOptions{Groups: []string{s.application}, View: operations.GroupMembers})
 	if is(err, kerr.GroupIDNotFound) {
 		return nil
 	}
@@ -125,11 +125,11 @@ func (s *streamsReset) checkMembers() error {
 
 // bracketed prints a list as Java does.
 func bracketed(names []string) string {
-	return "[" + cli.EscapeControl(strings.Join(names, ", ")) + "]"
+	return "[" + operations.EscapeControl(strings.Join(names, ", ")) + "]"
 }
 
 func (s *streamsReset) planDeletion() error {
-	topics, err := cli.ListTopics(s.ctx, s.target, cli.ListTopicsOptions{})
+	topics, err := operations.ListTopics(s.ctx, s.target, operations.ListTopicsOptions{})
 	if err != nil {
 		return err
 	}
@@ -156,11 +156,11 @@ func (s *streamsReset) missing(topics []string) []string {
 }
 
 // plan computes offsets for the topics that exist.
-func (s *streamsReset) plan(topics []string, to cli.ResetTo) ([]cli.PlannedOffset, error) {
-	o := cli.PlanOffsetsOptions{Group: s.application, To: to, Current: map[string]map[int32]int64{}}
+func (s *streamsReset) plan(topics []string, to operations.ResetTo) ([]operations.PlannedOffset, error) {
+	o := operations.PlanOffsetsOptions{Group: s.application, To: to, Current: map[string]map[int32]int64{}}
 	for _, name := range topics {
 		if slices.Contains(s.existing, name) {
-			o.Partitions = append(o.Partitions, cli.PartitionSelection{Topic: name})
+			o.Partitions = append(o.Partitions, operations.PartitionSelection{Topic: name})
 			o.Current[name] = map[int32]int64{}
 		}
 	}
@@ -181,19 +181,19 @@ func (s *streamsReset) plan(topics []string, to cli.ResetTo) ([]cli.PlannedOffse
 			}
 		})
 	}
-	return cli.PlanOffsets(s.ctx, s.target, o)
+	return operations.PlanOffsets(s.ctx, s.target, o)
 }
 
 func (s *streamsReset) planOffsets() (err error) {
 	onlyIntermediate := slices.DeleteFunc(slices.Clone(s.intermediate), func(name string) bool { return slices.Contains(s.input, name) })
-	if s.skipPlan, err = s.plan(onlyIntermediate, cli.ResetTo{Latest: true}); err != nil {
+	if s.skipPlan, err = s.plan(onlyIntermediate, operations.ResetTo{Latest: true}); err != nil {
 		return err
 	}
 	if s.inputPlan, err = s.plan(s.input, s.to); err != nil || s.to.File == "" {
 		return err
 	}
-	all, err := s.plan(s.input, cli.ResetTo{Latest: true})
-	if err == nil && !slices.EqualFunc(all, s.inputPlan, func(a, b cli.PlannedOffset) bool { return a.Topic == b.Topic && a.Partition == b.Partition }) {
+	all, err := s.plan(s.input, operations.ResetTo{Latest: true})
+	if err == nil && !slices.EqualFunc(all, s.inputPlan, func(a, b operations.PlannedOffset) bool { return a.Topic == b.Topic && a.Partition == b.Partition }) {
 		return illegalArgument("%s must list exactly the partitions of the input topics", s.to.File)
 	}
 	return err
@@ -204,7 +204,7 @@ func (s *streamsReset) removeMembers() error {
 	if len(s.members) == 0 {
 		return nil
 	}
-	fmt.Fprintln(s.out, "Force deleting all active members in the group: "+cli.EscapeControl(s.application))
+	fmt.Fprintln(s.out, "Force deleting all active members in the group: "+operations.EscapeControl(s.application))
 	if s.dryRun {
 		return nil
 	}
@@ -249,14 +249,14 @@ func (s *streamsReset) printTopics() {
 			fmt.Fprintf(s.out, "Following %s topics are not found, skipping them\n", list.kind)
 		}
 		for _, name := range list.missing {
-			fmt.Fprintln(s.out, list.prefix+cli.EscapeControl(name))
+			fmt.Fprintln(s.out, list.prefix+operations.EscapeControl(name))
 		}
 	}
 }
 
 func (s *streamsReset) printOffsets() {
 	if len(s.inputPlan) > 0 {
-		fmt.Fprintf(s.out, "Following input topics offsets will be reset to (for consumer group %s)\n", cli.EscapeControl(s.application))
+		fmt.Fprintf(s.out, "Following input topics offsets will be reset to (for consumer group %s)\n", operations.EscapeControl(s.application))
 	}
 	for _, p := range s.inputPlan {
 		switch {
@@ -272,7 +272,7 @@ func (s *streamsReset) printOffsets() {
 		fmt.Fprintf(s.out, "Topic: %s Partition: %d Offset: %d\n", p.Topic, p.Partition, p.Offset)
 	}
 	if len(s.skipPlan) > 0 {
-		fmt.Fprintf(s.out, "Following intermediate topics offsets will be reset to end (for consumer group %s)\n", cli.EscapeControl(s.application))
+		fmt.Fprintf(s.out, "Following intermediate topics offsets will be reset to end (for consumer group %s)\n", operations.EscapeControl(s.application))
 	}
 	for _, p := range s.skipPlan {
 		fmt.Fprintln(s.out, "Topic: "+p.Topic)
@@ -302,8 +302,8 @@ func (s *streamsReset) commitOffsets() error {
 		return nil
 	}
 	if !s.dryRun {
-		if err := cli.CommitOffsets(s.ctx, s.target, s.application, offsets); err != nil {
-			return kafkaException("Resetting offsets failed: %s", cli.Explain(err)) // names each partition that failed
+		if err := operations.CommitOffsets(s.ctx, s.target, s.application, offsets); err != nil {
+			return kafkaException("Resetting offsets failed: %s", operations.Explain(err)) // names each partition that failed
 		}
 	}
 	fmt.Fprintln(s.out, "Done.")
@@ -317,12 +317,12 @@ func (s *streamsReset) deleteTopics() error {
 	}
 	fmt.Fprintf(s.out, "Deleting %s internal topics %s\n", kind, bracketed(s.deletePlan))
 	if !s.dryRun && len(s.deletePlan) > 0 {
-		result, err := cli.DeleteTopics(s.ctx, s.target, cli.DeleteTopicsOptions{Names: slices.Compact(slices.Sorted(slices.Values(s.deletePlan)))})
+		result, err := operations.DeleteTopics(s.ctx, s.target, operations.DeleteTopicsOptions{Names: slices.Compact(slices.Sorted(slices.Values(s.deletePlan)))})
 		if err != nil {
 			if result != nil {
 				fmt.Fprintln(s.out, "Deleted only "+bracketed(result.Deleted))
 			}
-			return javaError{"java.lang.RuntimeException", "Encountered an error deleting one or more topics: " + cli.Explain(err)}
+			return javaError{"java.lang.RuntimeException", "Encountered an error deleting one or more topics: " + operations.Explain(err)}
 		}
 	}
 	fmt.Fprintln(s.out, "Done.")

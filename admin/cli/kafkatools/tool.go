@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // Command is an invocation of a tool.
@@ -70,7 +70,7 @@ type call struct {
 	ctx     context.Context
 	timeout time.Duration // of --timeout, which overrides default.api.timeout.ms; 0: not given
 	// diagnosis adds warnings to standard error. The lines that Kafka's tool prints stay as they are.
-	diagnosis *cli.Diagnosis
+	diagnosis *operations.Diagnosis
 }
 
 // usageError is a mistake in the command line. The help follows it.
@@ -113,7 +113,7 @@ func Run(ctx context.Context, c Command) int {
 	case ctx.Err() != nil:
 		fmt.Fprintln(c.Err, "Interrupted.")
 	case out.failure.Load() != nil:
-		fmt.Fprintln(c.Err, "The output is incomplete: "+cli.Explain(*out.failure.Load()))
+		fmt.Fprintln(c.Err, "The output is incomplete: "+operations.Explain(*out.failure.Load()))
 	default:
 		return 0
 	}
@@ -137,7 +137,7 @@ func (w *checkedWriter) Write(p []byte) (int, error) {
 // execute returns the exit code that Kafka's tool has.
 func (t *tool) execute(ctx context.Context, c Command) int {
 	work := &call{Command: &c, tool: t, ctx: ctx}
-	work.diagnosis = &cli.Diagnosis{Properties: true, Warn: func(text string) { work.warn(networkClient, text) }}
+	work.diagnosis = &operations.Diagnosis{Properties: true, Warn: func(text string) { work.warn(networkClient, text) }}
 	var err error
 	if work.given, err = parse(t.options, c.Args); err == nil && t.commands != nil {
 		err = checkMissingValues(t.options, c.Args)
@@ -171,11 +171,11 @@ func (t *tool) execute(ctx context.Context, c Command) int {
 	case errors.As(err, &code):
 		return int(code)
 	case errors.As(err, &option):
-		fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", option.class, cli.EscapeControl(option.message))
+		fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", option.class, operations.EscapeControl(option.message))
 		t.help(c.Err)
 		return 1
 	case errors.As(err, &usage):
-		fmt.Fprintln(c.Err, cli.EscapeControl(string(usage)))
+		fmt.Fprintln(c.Err, operations.EscapeControl(string(usage)))
 		t.help(c.Err)
 		return 1
 	}
@@ -187,12 +187,12 @@ func (t *tool) execute(ctx context.Context, c Command) int {
 
 // warn writes a line as Kafka's tools log to standard error. class is the Java class that warns.
 func (c *call) warn(class, text string) {
-	fmt.Fprintf(c.Err, "[%s] WARN %s (%s)\n", timestamp(), cli.EscapeControl(text), class)
+	fmt.Fprintf(c.Err, "[%s] WARN %s (%s)\n", timestamp(), operations.EscapeControl(text), class)
 }
 
 // logError writes an error as Kafka's tools log exceptions, without the stack.
 func (c *call) logError(e javaError) {
-	fmt.Fprintf(c.Err, "[%s] ERROR %s: %s\n (%s)\n", timestamp(), e.class, cli.EscapeControl(e.message), c.tool.class)
+	fmt.Fprintf(c.Err, "[%s] ERROR %s: %s\n (%s)\n", timestamp(), e.class, operations.EscapeControl(e.message), c.tool.class)
 }
 
 func timestamp() string { return time.Now().Format("2006-01-02 15:04:05,000") }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 const topicCommand = "org.apache.kafka.tools.TopicCommand"
@@ -62,7 +62,7 @@ func failTopics(c *call, err error) int {
 		fmt.Fprintf(c.Err, "%s\n%s: %s\n", e.message, e.class, e.message)
 		return 1
 	}
-	fmt.Fprintf(c.Out, "Error while executing topic command : %s\n", cli.EscapeControl(e.message))
+	fmt.Fprintf(c.Out, "Error while executing topic command : %s\n", operations.EscapeControl(e.message))
 	c.logError(e)
 	return 1
 }
@@ -151,8 +151,8 @@ func runTopics(c *call) error {
 	return nil
 }
 
-func createTopic(c *call, t cli.Target) error {
-	o := cli.CreateTopicOptions{IfNotExists: c.has("if-not-exists")}
+func createTopic(c *call, t operations.Target) error {
+	o := operations.CreateTopicOptions{IfNotExists: c.has("if-not-exists")}
 	var err error
 	if o.Name, err = c.one("topic", ""); err != nil {
 		return err
@@ -186,7 +186,7 @@ func createTopic(c *call, t cli.Target) error {
 		return illegalArgument("The partitions must be greater than 0")
 	}
 	o.Partitions, o.ReplicationFactor = partitions, int16(replicas)
-	created, err := cli.CreateTopic(c.ctx, t, o)
+	created, err := operations.CreateTopic(c.ctx, t, o)
 	if err == nil && created.Warning != "" {
 		c.warn(c.tool.class, created.Warning)
 	}
@@ -231,7 +231,7 @@ func assignmentOf(c *call) (string, error) {
 
 // selectTopics returns the topics that --topic matches, or all topics if the option is absent. An empty pattern matches nothing. As in
 // Kafka, any other pattern without a match is an error, except with --list and --if-exists.
-func selectTopics(c *call, t cli.Target) (cli.TopicList, error) {
+func selectTopics(c *call, t operations.Target) (operations.TopicList, error) {
 	text, err := c.one("topic", ".*")
 	if err != nil {
 		return nil, err
@@ -240,11 +240,11 @@ func selectTopics(c *call, t cli.Target) (cli.TopicList, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: !c.has("exclude-internal")})
+	topics, err := operations.ListTopics(c.ctx, t, operations.ListTopicsOptions{Internal: !c.has("exclude-internal")})
 	if err != nil {
 		return nil, err
 	}
-	topics = slices.DeleteFunc(topics, func(s cli.TopicSummary) bool { return !pattern.MatchString(s.Name) })
+	topics = slices.DeleteFunc(topics, func(s operations.TopicSummary) bool { return !pattern.MatchString(s.Name) })
 	if c.has("topic") && text != "" && len(topics) == 0 && !c.has("if-exists") && !c.has("list") {
 		return nil, illegalArgument("Topic '%s' does not exist as expected", text)
 	}
@@ -256,7 +256,7 @@ func topicPattern(text string) string {
 	return strings.Trim(strings.NewReplacer(",", "|", " ", "").Replace(strings.TrimSpace(text)), `"'`)
 }
 
-func namesOf(topics cli.TopicList) []string {
+func namesOf(topics operations.TopicList) []string {
 	names := make([]string, len(topics))
 	for i, t := range topics {
 		names[i] = t.Name
@@ -264,7 +264,7 @@ func namesOf(topics cli.TopicList) []string {
 	return names
 }
 
-func alterTopics(c *call, t cli.Target) error {
+func alterTopics(c *call, t operations.Target) error {
 	partitions, err := c.number32("partitions", 0)
 	if err != nil {
 		return err
@@ -283,7 +283,7 @@ func alterTopics(c *call, t cli.Target) error {
 	var altered []string
 	var errs []error
 	for _, topic := range topics {
-		o := cli.AlterTopicOptions{Name: topic.Name, Partitions: partitions}
+		o := operations.AlterTopicOptions{Name: topic.Name, Partitions: partitions}
 		if assignment != "" {
 			each := strings.Split(assignment, ",")
 			if len(each) != int(partitions) && int(partitions) > topic.Partitions {
@@ -293,7 +293,7 @@ func alterTopics(c *call, t cli.Target) error {
 			}
 			o.Assignment = strings.Join(each[min(len(each), topic.Partitions):], ",")
 		}
-		if _, err := cli.AlterTopic(c.ctx, t, o); err != nil {
+		if _, err := operations.AlterTopic(c.ctx, t, o); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -302,12 +302,12 @@ func alterTopics(c *call, t cli.Target) error {
 	return reportPartialTopics(c, "Added partitions to", altered, errors.Join(errs...))
 }
 
-func deleteTopics(c *call, t cli.Target) error {
+func deleteTopics(c *call, t operations.Target) error {
 	topics, err := selectTopics(c, t)
 	if err != nil || len(topics) == 0 {
 		return err
 	}
-	result, err := cli.DeleteTopics(c.ctx, t, cli.DeleteTopicsOptions{Names: namesOf(topics), IfExists: c.has("if-exists")})
+	result, err := operations.DeleteTopics(c.ctx, t, operations.DeleteTopicsOptions{Names: namesOf(topics), IfExists: c.has("if-exists")})
 	if result == nil {
 		return err
 	}
@@ -325,7 +325,7 @@ func reportPartialTopics(c *call, verb string, changed []string, err error) erro
 	}
 	if errs := joined.Unwrap(); len(errs)+len(changed) > 1 {
 		for _, err := range errs {
-			c.warn(topicCommand, cli.Explain(err))
+			c.warn(topicCommand, operations.Explain(err))
 		}
 	}
 	return err

@@ -9,32 +9,32 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // topicReport holds the data for --describe.
 type topicReport struct {
 	*call
 	live     map[int32]bool // by broker ID
-	configs  map[string][]cli.ConfigValue
+	configs  map[string][]operations.ConfigValue
 	moving   map[topicPartition]reassignment
 	headings bool // a line for each topic
 	all      bool // all partitions
 }
 
-func describeTopics(c *call, t cli.Target) error {
+func describeTopics(c *call, t operations.Target) error {
 	topics, err := topicsToDescribe(c, t)
 	if err != nil || len(topics) == 0 {
 		return err
 	}
-	partitions, err := cli.DescribeReplicas(c.ctx, t, namesOf(topics))
+	partitions, err := operations.DescribeReplicas(c.ctx, t, namesOf(topics))
 	if err != nil {
 		return err
 	}
-	r := &topicReport{call: c, live: map[int32]bool{}, configs: map[string][]cli.ConfigValue{}}
+	r := &topicReport{call: c, live: map[int32]bool{}, configs: map[string][]operations.ConfigValue{}}
 	r.headings = c.count("under-replicated-partitions", "unavailable-partitions", "under-min-isr-partitions", "at-min-isr-partitions") == 0
 	r.all = r.headings && !c.has("topics-with-overrides")
-	described, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{Kind: "topic", Names: namesOf(topics), All: true})
+	described, err := operations.DescribeConfigs(c.ctx, t, operations.DescribeConfigsOptions{Kind: "topic", Names: namesOf(topics), All: true})
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func describeTopics(c *call, t cli.Target) error {
 }
 
 // topicsToDescribe selects by --topic-id, or else by --topic.
-func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
+func topicsToDescribe(c *call, t operations.Target) (operations.TopicList, error) {
 	id, err := c.one("topic-id", "")
 	if err != nil {
 		return nil, err
@@ -69,11 +69,11 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 	if [16]byte(bits) == [16]byte{} {
 		return selectTopics(c, t)
 	}
-	all, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: !c.has("exclude-internal")})
+	all, err := operations.ListTopics(c.ctx, t, operations.ListTopicsOptions{Internal: !c.has("exclude-internal")})
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(s cli.TopicSummary) bool { return s.ID != id })
+	all = slices.DeleteFunc(all, func(s operations.TopicSummary) bool { return s.ID != id })
 	if len(all) == 0 && !c.has("if-exists") {
 		return nil, illegalArgument("TopicId '%s' does not exist as expected", id)
 	}
@@ -82,7 +82,7 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 
 // loadClusterState fetches the live brokers and the active reassignments. The latter are unavailable on old clusters and to unauthorized
 // users.
-func (r *topicReport) loadClusterState(t cli.Target) error {
+func (r *topicReport) loadClusterState(t operations.Target) error {
 	client, err := t.Connect(r.ctx)
 	if err != nil {
 		return err
@@ -100,12 +100,12 @@ func (r *topicReport) loadClusterState(t cli.Target) error {
 		if r.ctx.Err() != nil {
 			return err
 		}
-		r.warn(topicCommand, "Reassignments in progress are not shown: "+cli.Explain(err))
+		r.warn(topicCommand, "Reassignments in progress are not shown: "+operations.Explain(err))
 	}
 	return nil
 }
 
-func (r *topicReport) print(topic cli.TopicSummary, partitions cli.PartitionList) {
+func (r *topicReport) print(topic operations.TopicSummary, partitions operations.PartitionList) {
 	var own []string
 	minISR := 1
 	for _, c := range r.configs[topic.Name] {
@@ -126,7 +126,7 @@ func (r *topicReport) print(topic cli.TopicSummary, partitions cli.PartitionList
 			fmt.Fprintf(r.Out, "\tTopicId: %s", topic.ID)
 		}
 		fmt.Fprintf(r.Out, "\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n", topic.Partitions, r.replicationFactor(topic, partitions),
-			cli.EscapeControl(strings.Join(own, ",")))
+			operations.EscapeControl(strings.Join(own, ",")))
 	}
 	for i := range partitions {
 		if p := &partitions[i]; p.Topic == topic.Name && (r.all || r.wanted(p, minISR)) {
@@ -136,7 +136,7 @@ func (r *topicReport) print(topic cli.TopicSummary, partitions cli.PartitionList
 }
 
 // replicationFactor counts no replicas that a reassignment is adding.
-func (r *topicReport) replicationFactor(topic cli.TopicSummary, partitions cli.PartitionList) int {
+func (r *topicReport) replicationFactor(topic operations.TopicSummary, partitions operations.PartitionList) int {
 	for i := range partitions {
 		if partitions[i].Topic == topic.Name && partitions[i].Partition == 0 {
 			return r.replicas(&partitions[i])
@@ -145,7 +145,7 @@ func (r *topicReport) replicationFactor(topic cli.TopicSummary, partitions cli.P
 	return topic.ReplicationFactor
 }
 
-func (r *topicReport) replicas(p *cli.PartitionInfo) int {
+func (r *topicReport) replicas(p *operations.PartitionInfo) int {
 	m, ok := r.moving[topicPartition{p.Topic, p.Partition}]
 	if !ok {
 		return len(p.Replicas)
@@ -154,14 +154,14 @@ func (r *topicReport) replicas(p *cli.PartitionInfo) int {
 }
 
 // wanted reports whether a partition matches one of the filters for unhealthy partitions.
-func (r *topicReport) wanted(p *cli.PartitionInfo, minISR int) bool {
+func (r *topicReport) wanted(p *operations.PartitionInfo, minISR int) bool {
 	return r.has("under-replicated-partitions") && len(p.ISR) < r.replicas(p) ||
 		r.has("unavailable-partitions") && !r.live[p.Leader] ||
 		r.has("under-min-isr-partitions") && (p.Leader < 0 || len(p.ISR) < minISR) ||
 		r.has("at-min-isr-partitions") && len(p.ISR) == minISR
 }
 
-func (r *topicReport) printPartition(p *cli.PartitionInfo) {
+func (r *topicReport) printPartition(p *operations.PartitionInfo) {
 	leader := "none"
 	if p.Leader >= 0 {
 		leader = strconv.Itoa(int(p.Leader))

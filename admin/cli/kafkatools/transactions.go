@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 func transactionsTool() *tool {
@@ -48,7 +49,7 @@ type transactionArguments struct {
 	broker      int32
 	longerThan  time.Duration
 	maxTimeout  time.Duration
-	abort       cli.AbortTransactionOptions
+	abort       operations.AbortTransactionOptions
 }
 
 func parseTransactions(r *optionReader) job {
@@ -75,7 +76,7 @@ func parseTransactions(r *optionReader) job {
 		broker:         int32(r.atLeast("broker-id", -1, 0, 32)),
 		longerThan:     time.Duration(min(max(r.integer("duration-filter", -1, 64), -1), 1<<42)) * time.Millisecond,
 		maxTimeout:     time.Duration(min(max(r.integer("max-transaction-timeout", 15, 32), 0), 1<<26)) * time.Minute,
-		abort: cli.AbortTransactionOptions{
+		abort: operations.AbortTransactionOptions{
 			StartOffset: r.atLeast("start-offset", -1, 0, 64), ProducerID: r.atLeast("producer-id", -1, 0, 64),
 			ProducerEpoch: int16(r.atLeast("producer-epoch", -1, 0, 16)), CoordinatorEpoch: int32(r.integer("coordinator-epoch", -1, 32)),
 		},
@@ -113,23 +114,23 @@ func printTabbed(w io.Writer, rows [][]any) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for i, cell := range row {
-			widths[i] = max(widths[i], len([]rune(cli.EscapeControl(fmt.Sprint(cell)))))
+			widths[i] = max(widths[i], len([]rune(operations.EscapeControl(fmt.Sprint(cell)))))
 		}
 	}
 	for _, row := range rows {
 		for i, cell := range row {
-			fmt.Fprintf(w, "%-*s\t", widths[i], cli.EscapeControl(fmt.Sprint(cell)))
+			fmt.Fprintf(w, "%-*s\t", widths[i], operations.EscapeControl(fmt.Sprint(cell)))
 		}
 		fmt.Fprintln(w)
 	}
 }
 
 func listTransactions(s *session, args transactionArguments) error {
-	o := cli.ListTransactionsOptions{Pattern: args.pattern}
+	o := operations.ListTransactionsOptions{Pattern: args.pattern}
 	if args.longerThan >= 0 {
 		o.LongerThan = max(args.longerThan, time.Nanosecond) // a filter of 0 ms is still sent
 	}
-	list, err := cli.ListTransactions(s.ctx, s.target, o)
+	list, err := operations.ListTransactions(s.ctx, s.target, o)
 	if err != nil {
 		return transactionFailure(err, "Failed to list transactions")
 	}
@@ -142,7 +143,7 @@ func listTransactions(s *session, args transactionArguments) error {
 }
 
 func describeTransaction(s *session, args transactionArguments) error {
-	list, err := cli.DescribeTransactions(s.ctx, s.target, []string{args.id})
+	list, err := operations.DescribeTransactions(s.ctx, s.target, []string{args.id})
 	if err != nil {
 		return transactionFailure(err, "Failed to describe transaction state of transactional-id `%s`", args.id)
 	}
@@ -224,10 +225,10 @@ func abortTransaction(s *session, args transactionArguments) error {
 		if o.ProducerID >= 0 && o.ProducerID != p.ProducerID {
 			return terse("The transaction starting at offset %d belongs to producer %d, not %d", o.StartOffset, p.ProducerID, o.ProducerID)
 		}
-		o = cli.AbortTransactionOptions{StartOffset: -1, ProducerID: p.ProducerID, ProducerEpoch: int16(p.ProducerEpoch), CoordinatorEpoch: p.CoordinatorEpoch}
+		o = operations.AbortTransactionOptions{StartOffset: -1, ProducerID: p.ProducerID, ProducerEpoch: int16(p.ProducerEpoch), CoordinatorEpoch: p.CoordinatorEpoch}
 	}
-	o.Partition = cli.PartitionSelection{Topic: args.topic, Partitions: []int32{args.partition}}
-	aborted, err := cli.AbortTransaction(s.ctx, s.target, o)
+	o.Partition = operations.PartitionSelection{Topic: args.topic, Partitions: []int32{args.partition}}
+	aborted, err := operations.AbortTransaction(s.ctx, s.target, o)
 	if err != nil {
 		return transactionFailure(err, "Failed to abort transaction of producer %d on partition %v", o.ProducerID, args.topicPartition)
 	}
@@ -235,12 +236,12 @@ func abortTransaction(s *session, args transactionArguments) error {
 }
 
 func findHangingTransactions(s *session, args transactionArguments) error {
-	o := cli.FindHangingOptions{Broker: args.broker, MaxTimeout: args.maxTimeout}
+	o := operations.FindHangingOptions{Broker: args.broker, MaxTimeout: args.maxTimeout}
 	switch {
 	case args.partition >= 0:
-		o.Partitions = []cli.PartitionSelection{{Topic: args.topic, Partitions: []int32{args.partition}}}
+		o.Partitions = []operations.PartitionSelection{{Topic: args.topic, Partitions: []int32{args.partition}}}
 	case args.topic != "":
-		o.Partitions = []cli.PartitionSelection{{Topic: args.topic}}
+		o.Partitions = []operations.PartitionSelection{{Topic: args.topic}}
 	}
 	if args.broker >= 0 {
 		brokers, err := kadm.NewClient(s.client).ListBrokers(s.ctx)
@@ -251,7 +252,7 @@ func findHangingTransactions(s *session, args transactionArguments) error {
 			return terse("Broker %d is not available.", args.broker)
 		}
 	}
-	list, err := cli.FindHangingTransactions(s.ctx, s.target, o)
+	list, err := operations.FindHangingTransactions(s.ctx, s.target, o)
 	if err == nil || len(list) > 0 {
 		rows := [][]any{{"Topic", "Partition", "ProducerId", "ProducerEpoch", "CoordinatorEpoch", "StartOffset", "LastTimestamp", "Duration(min)"}}
 		for _, t := range list {
@@ -268,7 +269,7 @@ func findHangingTransactions(s *session, args transactionArguments) error {
 }
 
 func terminateTransaction(s *session, args transactionArguments) error {
-	terminated, err := cli.TerminateTransactions(s.ctx, s.target, []string{args.id})
+	terminated, err := operations.TerminateTransactions(s.ctx, s.target, []string{args.id})
 	if err != nil {
 		return transactionFailure(err, "Failed to force terminate transactionalId `%s`", args.id)
 	}

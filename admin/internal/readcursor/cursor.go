@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
@@ -30,7 +30,7 @@ type Cursor struct {
 	Fixed                      bool   // it follows no other partitions than those in Ranges
 	Found, Undecoded, Unstable int64  // as in ReadProgress
 	Times                      *timetext.Range
-	Ranges                     map[int32]cli.OffsetRange
+	Ranges                     map[int32]operations.OffsetRange
 }
 
 const version = 1
@@ -43,7 +43,7 @@ func TopicChecksum(id string) uint32 { return crc32.ChecksumIEEE([]byte(id)) }
 // Advance counts delivered records of a partition, and moves its start to next. An unknown partition is a new one of a followed topic.
 func (c *Cursor) Advance(partition int32, next int64, records int) {
 	c.Found += int64(records)
-	c.Ranges[partition] = cli.OffsetRange{Start: next, End: cmp.Or(c.Ranges[partition].End, cli.NoEnd)}
+	c.Ranges[partition] = operations.OffsetRange{Start: next, End: cmp.Or(c.Ranges[partition].End, operations.NoEnd)}
 }
 
 // String returns the text of the cursor.
@@ -61,7 +61,7 @@ func (c *Cursor) String() string {
 			continue
 		}
 		var length int64
-		if r.End != cli.NoEnd {
+		if r.End != operations.NoEnd {
 			length = r.End - r.Start
 		}
 		data = kbin.AppendVarlong(kbin.AppendVarlong(kbin.AppendVarint(data, partition), r.Start), length)
@@ -79,14 +79,14 @@ func Parse(text string) (*Cursor, error) {
 	r := kbin.Reader{Src: data[1:end]}
 	c := &Cursor{
 		Topic: r.Uint32(), Done: r.Bool(), Incomplete: r.Bool(), Fixed: r.Bool(), Found: r.Varlong(), Undecoded: r.Varlong(), Unstable: r.Varlong(),
-		Ranges: map[int32]cli.OffsetRange{},
+		Ranges: map[int32]operations.OffsetRange{},
 	}
 	if r.Bool() {
 		c.Times = &timetext.Range{Start: r.Varlong(), End: r.Varlong()}
 	}
 	for r.Ok() && len(r.Src) > 0 {
 		partition := r.Varint()
-		span := cli.OffsetRange{Start: r.Varlong(), End: cli.NoEnd}
+		span := operations.OffsetRange{Start: r.Varlong(), End: operations.NoEnd}
 		length := r.Varlong()
 		if length != 0 {
 			span.End = span.Start + length

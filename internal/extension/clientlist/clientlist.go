@@ -1,5 +1,5 @@
 // Package clientlist defines the messages of `streambus client`, and how the lists of several brokers are merged. The messages travel as
-// JSON in extension.Clients: from admin/cli/clients.go to one broker, and from there to all others (broker/client_list.go). The package does no
+// JSON in extension.Clients: from admin/operations/clients.go to one broker, and from there to all others (broker/client_list.go). The package does no
 // I/O. Read clientlist.go, then merge.go.
 //
 // Times are ages, so the clocks of the nodes need not agree.

@@ -1,5 +1,5 @@
 // Package electionpreview defines the messages with which `streambus partition elect --dry-run` asks the controller whom an unclean election
-// would choose. They travel as JSON in extension.ElectionPreview, from admin/cli/partition_elect.go to broker/elector.go. The package has
+// would choose. They travel as JSON in extension.ElectionPreview, from admin/operations/partition_elect.go to broker/elector.go. The package has
 // no logic, so that both may import it.
 package electionpreview
 

@@ -1,5 +1,5 @@
 // Package losses defines the messages of `streambus partition losses`. They travel as JSON in extension.PossibleLosses, from
-// admin/cli/partition_losses.go to broker/possible_losses.go. The package has no logic, so that both may import it.
+// admin/operations/partition_losses.go to broker/possible_losses.go. The package has no logic, so that both may import it.
 package losses
 
 import "time"

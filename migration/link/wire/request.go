@@ -1,6 +1,6 @@
 // Package wire defines the cluster link messages that the command line and brokers exchange as JSON, in a private
 // request (internal/extension). Adjacent releases must interoperate, so fields may be added but never renamed. The
-// package does no I/O. Package cli exports the same types under the same names. Read request.go first.
+// package does no I/O. Package operations exports the same types under the same names. Read request.go first.
 package wire
 
 import "errors"

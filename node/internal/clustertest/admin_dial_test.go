@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
@@ -24,9 +24,9 @@ import (
 )
 
 // adminTarget returns the admin API's client for a user of a node's admin listener.
-func adminTarget(t *testing.T, dial rpc.Dial, user, address string) cli.Target {
+func adminTarget(t *testing.T, dial rpc.Dial, user, address string) operations.Target {
 	t.Helper()
-	server := rpc.New(rpc.Options{Dial: dial, Topics: func(context.Context, security.Client) cli.Topics { return nil }})
+	server := rpc.New(rpc.Options{Dial: dial, Topics: func(context.Context, security.Client) operations.Topics { return nil }})
 	t.Cleanup(server.Close)
 	who := security.Client{Principal: security.User(user), Address: netip.MustParseAddr(address)}
 	target, release, err := server.Target(rpc.WithUser(t.Context(), rpc.User{Client: who}))
@@ -44,10 +44,10 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 		nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
 		admin := adminTarget(t, nodes[1].DialAdmin, "admin", "10.0.0.1")
 		await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return nodes[1].countActiveBrokers() == 3 })
-		if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {
+		if _, err := operations.CreateTopic(t.Context(), admin, operations.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {
 			t.Fatal(err)
 		}
-		_, err := cli.AddACLs(t.Context(), admin, cli.ACLSelection{
+		_, err := operations.AddACLs(t.Context(), admin, operations.ACLSelection{
 			Topics: []string{"orders"}, AllowPrincipals: []string{"alice"}, AllowHosts: []string{"10.0.0.7"}, Operations: []string{"read", "write", "describe"},
 		})
 		if err != nil {
@@ -64,7 +64,7 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 				t.Errorf("partition %d: %v", partition, err)
 			}
 		}
-		list, err := cli.DescribeTopics(t.Context(), alice, []string{"orders"})
+		list, err := operations.DescribeTopics(t.Context(), alice, []string{"orders"})
 		if err != nil || len(list) != 1 {
 			t.Fatal(list, err)
 		}
@@ -78,8 +78,8 @@ func TestAdminListenerForwardsUserIdentity(t *testing.T) {
 		if len(leaders) != 3 {
 			t.Errorf("led by %v", leaders)
 		}
-		for _, unauthorized := range []cli.Target{adminTarget(t, nodes[1].DialAdmin, "alice", "10.0.0.8"), adminTarget(t, nodes[1].DialAdmin, "bob", "10.0.0.7")} {
-			if _, err := cli.DescribeTopics(t.Context(), unauthorized, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		for _, unauthorized := range []operations.Target{adminTarget(t, nodes[1].DialAdmin, "alice", "10.0.0.8"), adminTarget(t, nodes[1].DialAdmin, "bob", "10.0.0.7")} {
+			if _, err := operations.DescribeTopics(t.Context(), unauthorized, []string{"orders"}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 				t.Errorf("another user, or another address: %v", err)
 			}
 		}
@@ -95,7 +95,7 @@ func TestRelayedAdminChangeDoesNotTakeEffectLate(t *testing.T) {
 		admin := adminTarget(t, nodes[2].DialAdmin, "admin", "10.0.0.1")
 		create := func(name string) {
 			t.Helper()
-			if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: name, Partitions: 1, ReplicationFactor: 1}); err != nil {
+			if _, err := operations.CreateTopic(t.Context(), admin, operations.CreateTopicOptions{Name: name, Partitions: 1, ReplicationFactor: 1}); err != nil {
 				t.Fatal(err)
 			}
 		}

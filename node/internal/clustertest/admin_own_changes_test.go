@@ -10,26 +10,26 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
 // ownChange makes the nth change, and returns the number of the latest one that a read shows.
 type ownChange struct {
-	change func(ctx context.Context, admin cli.Target, n int) error
-	read   func(ctx context.Context, admin cli.Target) (int, error)
+	change func(ctx context.Context, admin operations.Target, n int) error
+	read   func(ctx context.Context, admin operations.Target) (int, error)
 }
 
 const ownChangeBase = 50000 // a valid value of all the properties below
 
 func ownConfigChange(kind, name, key string) ownChange {
-	return ownChange{func(ctx context.Context, admin cli.Target, n int) error {
-		_, err := cli.AlterConfigs(ctx, admin, cli.AlterConfigsOptions{Resource: cli.ConfigResource{Kind: kind, Name: name},
-			Changes: []cli.ConfigChange{{Name: key, Op: cli.ConfigSet, Value: new(strconv.Itoa(ownChangeBase + n))}}})
+	return ownChange{func(ctx context.Context, admin operations.Target, n int) error {
+		_, err := operations.AlterConfigs(ctx, admin, operations.AlterConfigsOptions{Resource: operations.ConfigResource{Kind: kind, Name: name},
+			Changes: []operations.ConfigChange{{Name: key, Op: operations.ConfigSet, Value: new(strconv.Itoa(ownChangeBase + n))}}})
 		return err
-	}, func(ctx context.Context, admin cli.Target) (int, error) {
-		list, err := cli.DescribeConfigs(ctx, admin, cli.DescribeConfigsOptions{Kind: kind, Names: slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" }), Default: name == ""})
+	}, func(ctx context.Context, admin operations.Target) (int, error) {
+		list, err := operations.DescribeConfigs(ctx, admin, operations.DescribeConfigsOptions{Kind: kind, Names: slices.DeleteFunc([]string{name}, func(s string) bool { return s == "" }), Default: name == ""})
 		for _, d := range list {
 			for _, c := range d.Configs {
 				if c.Name == key {
@@ -43,51 +43,51 @@ func ownConfigChange(kind, name, key string) ownChange {
 }
 
 func TestAdminAPIShowsAChangeOnceItHasMadeIt(t *testing.T) {
-	alterTopic := func(ctx context.Context, admin cli.Target, n int) error {
-		_, err := cli.AlterTopic(ctx, admin, cli.AlterTopicOptions{Name: "orders", Configs: []string{fmt.Sprint("retention.ms=", n)}})
+	alterTopic := func(ctx context.Context, admin operations.Target, n int) error {
+		_, err := operations.AlterTopic(ctx, admin, operations.AlterTopicOptions{Name: "orders", Configs: []string{fmt.Sprint("retention.ms=", n)}})
 		return err
 	}
 	for name, c := range map[string]ownChange{
-		"ACLs": {func(ctx context.Context, admin cli.Target, n int) error {
-			_, err := cli.AddACLs(ctx, admin, cli.ACLSelection{Topics: []string{fmt.Sprint("topic", n)}, AllowPrincipals: []string{"kim"}, Operations: []string{"read"}})
+		"ACLs": {func(ctx context.Context, admin operations.Target, n int) error {
+			_, err := operations.AddACLs(ctx, admin, operations.ACLSelection{Topics: []string{fmt.Sprint("topic", n)}, AllowPrincipals: []string{"kim"}, Operations: []string{"read"}})
 			return err
-		}, func(ctx context.Context, admin cli.Target) (int, error) {
-			list, err := cli.ListACLs(ctx, admin, cli.ACLSelection{})
+		}, func(ctx context.Context, admin operations.Target) (int, error) {
+			list, err := operations.ListACLs(ctx, admin, operations.ACLSelection{})
 			return len(list), err
 		}},
-		"quotas": {func(ctx context.Context, admin cli.Target, n int) error {
-			_, err := cli.AlterQuotas(ctx, admin, cli.AlterQuotasOptions{Entity: cli.QuotaEntity{User: fmt.Sprint("user", n)}, Set: []string{"producer_byte_rate=1000"}})
+		"quotas": {func(ctx context.Context, admin operations.Target, n int) error {
+			_, err := operations.AlterQuotas(ctx, admin, operations.AlterQuotasOptions{Entity: operations.QuotaEntity{User: fmt.Sprint("user", n)}, Set: []string{"producer_byte_rate=1000"}})
 			return err
-		}, func(ctx context.Context, admin cli.Target) (int, error) {
-			list, err := cli.ListQuotas(ctx, admin, cli.QuotaEntity{})
+		}, func(ctx context.Context, admin operations.Target) (int, error) {
+			list, err := operations.ListQuotas(ctx, admin, operations.QuotaEntity{})
 			return len(list), err
 		}},
-		"users": {func(ctx context.Context, admin cli.Target, n int) error {
-			_, err := cli.AddUser(ctx, admin, cli.PasswordOptions{User: fmt.Sprint("user", n), Mechanisms: cli.SCRAMMechanisms[:1], Password: func() (string, error) { return "secret", nil }})
+		"users": {func(ctx context.Context, admin operations.Target, n int) error {
+			_, err := operations.AddUser(ctx, admin, operations.PasswordOptions{User: fmt.Sprint("user", n), Mechanisms: operations.SCRAMMechanisms[:1], Password: func() (string, error) { return "secret", nil }})
 			return err
-		}, func(ctx context.Context, admin cli.Target) (int, error) {
-			list, err := cli.ListUsers(ctx, admin, nil)
+		}, func(ctx context.Context, admin operations.Target) (int, error) {
+			list, err := operations.ListUsers(ctx, admin, nil)
 			return len(list), err
 		}},
-		"topic description": {alterTopic, func(ctx context.Context, admin cli.Target) (int, error) {
-			list, err := cli.DescribeTopics(ctx, admin, []string{"orders"})
+		"topic description": {alterTopic, func(ctx context.Context, admin operations.Target) (int, error) {
+			list, err := operations.DescribeTopics(ctx, admin, []string{"orders"})
 			if err != nil {
 				return 0, err
 			}
 			return strconv.Atoi(list[0].Configs["retention.ms"])
 		}},
-		"topic details": {alterTopic, func(ctx context.Context, admin cli.Target) (int, error) {
-			list := cli.TopicList{{Name: "orders"}}
+		"topic details": {alterTopic, func(ctx context.Context, admin operations.Target) (int, error) {
+			list := operations.TopicList{{Name: "orders"}}
 			if err := list.AddDetails(ctx, admin); err != nil || list[0].RetentionMs == nil {
 				return 0, err
 			}
 			return int(*list[0].RetentionMs), nil
 		}},
-		"topics": {func(ctx context.Context, admin cli.Target, n int) error {
-			_, err := cli.CreateTopic(ctx, admin, cli.CreateTopicOptions{Name: fmt.Sprint("topic", n), Partitions: 1, ReplicationFactor: 1})
+		"topics": {func(ctx context.Context, admin operations.Target, n int) error {
+			_, err := operations.CreateTopic(ctx, admin, operations.CreateTopicOptions{Name: fmt.Sprint("topic", n), Partitions: 1, ReplicationFactor: 1})
 			return err
-		}, func(ctx context.Context, admin cli.Target) (int, error) {
-			list, err := cli.ListTopics(ctx, admin, cli.ListTopicsOptions{})
+		}, func(ctx context.Context, admin operations.Target) (int, error) {
+			list, err := operations.ListTopics(ctx, admin, operations.ListTopicsOptions{})
 			return len(list) - 1, err // without orders
 		}},
 		"topic configs":   ownConfigChange("topic", "orders", "retention.ms"),

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -25,9 +26,9 @@ import (
 )
 
 // listClients returns what `client list` prints as JSON, by client id, and as a table.
-func listClients(t *testing.T, through *kgo.Client, o cli.ListClientsOptions) (byID map[string]clientlist.Client, table string, err error) {
+func listClients(t *testing.T, through *kgo.Client, o operations.ListClientsOptions) (byID map[string]clientlist.Client, table string, err error) {
 	t.Helper()
-	list, err := cli.ListClients(t.Context(), cli.Target{Client: through}, o)
+	list, err := operations.ListClients(t.Context(), operations.Target{Client: through}, o)
 	if list == nil {
 		return nil, "", err
 	}
@@ -61,7 +62,7 @@ func TestClientListHasTheCodecOfAGatewaysUploads(t *testing.T) {
 		z := startZones(t, nil)
 		producer := client(t, z.nodes[1], append(z.via(1).Opts(), kgo.ClientID("uploader"), kgo.ProducerBatchCompression(kgo.ZstdCompression()))...)
 		z.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 1000)}).FirstErr())
-		all, table, err := listClients(t, producer, cli.ListClientsOptions{})
+		all, table, err := listClients(t, producer, operations.ListClientsOptions{})
 		if w := all["uploader"].Writes; err != nil || len(w) != 1 || fmt.Sprint(w[0].Codecs, w[0].Acks, w[0].Records, w[0].Batches) != "[zstd] [all] 1 1" {
 			t.Errorf("%v: %+v\n%s", err, w, table)
 		}
@@ -92,7 +93,7 @@ func TestClientsOfThreeNodesAreMerged(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		all, table, err := listClients(t, behindGateway, cli.ListClientsOptions{})
+		all, table, err := listClients(t, behindGateway, operations.ListClientsOptions{})
 		if err != nil || strings.Contains(table, "broker-") || strings.Contains(table, "watchdog") || strings.Contains(table, "ERROR") {
 			t.Errorf("%v:\n%s", err, table)
 		}
@@ -105,22 +106,22 @@ func TestClientsOfThreeNodesAreMerged(t *testing.T) {
 		if nodes := all["direct"].Nodes; !slices.Equal(nodes, []int32{1, 2, 3}) {
 			t.Errorf("direct has used the brokers %v", nodes)
 		}
-		if first, table, err := listClients(t, direct, cli.ListClientsOptions{Topic: "orders", Limit: 1}); err != nil || first["behind-gateway"].ID == "" || !strings.Contains(table, "Only the first 1") {
+		if first, table, err := listClients(t, direct, operations.ListClientsOptions{Topic: "orders", Limit: 1}); err != nil || first["behind-gateway"].ID == "" || !strings.Contains(table, "Only the first 1") {
 			t.Errorf("with a limit: %v:\n%s", err, table)
 		}
-		if _, _, err := listClients(t, direct, cli.ListClientsOptions{Topic: "ordres"}); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		if _, _, err := listClients(t, direct, operations.ListClientsOptions{Topic: "ordres"}); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			t.Errorf("a misspelled topic: %v", err)
 		}
 
 		var recipients listRecipients
 		operator := client(t, g.nodes[1], kgo.WithHooks(&recipients))
 		produce(t, operator, "replicated", "x") // it now knows all brokers
-		if _, _, err := listClients(t, operator, cli.ListClientsOptions{}); err != nil || recipients.discovered.Load() {
+		if _, _, err := listClients(t, operator, operations.ListClientsOptions{}); err != nil || recipients.discovered.Load() {
 			t.Errorf("the list was not requested from the bootstrap broker: %v", err)
 		}
 
 		stopNode(t, g.nodes[3])
-		all, table, err = listClients(t, client(t, g.nodes[1], kgo.ClientID("later")), cli.ListClientsOptions{})
+		all, table, err = listClients(t, client(t, g.nodes[1], kgo.ClientID("later")), operations.ListClientsOptions{})
 		if err == nil || !strings.Contains(err.Error(), "clients of broker 3 are missing") || all["direct"].Writes[0].Records != 2 {
 			t.Errorf("without a broker: %v:\n%s", err, table)
 		}
@@ -175,11 +176,11 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 		go sharer.PollFetches(t.Context())
 		testwait.Until(t, "the share consumer is a reader", func() bool {
 			time.Sleep(time.Second)
-			readers, _, _ := listClients(t, admin, cli.ListClientsOptions{Topic: "orders"})
+			readers, _, _ := listClients(t, admin, operations.ListClientsOptions{Topic: "orders"})
 			return len(readers["sharer"].Reads) == 1
 		})
 
-		all, table, err := listClients(t, admin, cli.ListClientsOptions{})
+		all, table, err := listClients(t, admin, operations.ListClientsOptions{})
 		for _, want := range []string{
 			"topic classified", "larger than max.message.bytes, 500", "no WRITE permission", "group classified-group", "exceeds its producer_byte_rate quota",
 			`user "app": Authentication failed`, `"<b>\x1b[2J"`,
@@ -195,23 +196,23 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 			t.Errorf("got:\n%s", table)
 		}
 
-		all, table, err = listClients(t, viewer, cli.ListClientsOptions{Principal: "app"})
+		all, table, err = listClients(t, viewer, operations.ListClientsOptions{Principal: "app"})
 		if err != nil || len(all) != 2 || strings.Contains(fmt.Sprint(all), "classified") || !strings.Contains(table, "topic orders") {
 			t.Errorf("as a viewer: %v:\n%s", err, table)
 		}
 		for _, topic := range []string{"classified", "missing"} {
-			if _, _, err := listClients(t, viewer, cli.ListClientsOptions{Topic: topic}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+			if _, _, err := listClients(t, viewer, operations.ListClientsOptions{Topic: topic}); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 				t.Errorf("filtering by %s: %v", topic, err)
 			}
 		}
-		all, table, err = listClients(t, denied, cli.ListClientsOptions{})
+		all, table, err = listClients(t, denied, operations.ListClientsOptions{})
 		if err != nil || len(all) != 2 || !strings.Contains(table, "group classified-group") || !strings.Contains(table, `Only the clients of "User:app"`) {
 			t.Errorf("without DESCRIBE on the cluster: %v:\n%s", err, table)
 		}
-		if _, _, err := listClients(t, denied, cli.ListClientsOptions{Principal: "admin"}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		if _, _, err := listClients(t, denied, operations.ListClientsOptions{Principal: "admin"}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			t.Errorf("another principal without DESCRIBE on the cluster: %v", err)
 		}
-		if _, table, err := listClients(t, admin, cli.ListClientsOptions{ByPrincipal: true, Principal: "app"}); err != nil || strings.Count(table, "User:app") != 5 {
+		if _, table, err := listClients(t, admin, operations.ListClientsOptions{ByPrincipal: true, Principal: "app"}); err != nil || strings.Count(table, "User:app") != 5 {
 			t.Errorf("want one sum and its four errors: %v:\n%s", err, table)
 		}
 
@@ -222,7 +223,7 @@ func TestClientListNamesCausesAndHidesResources(t *testing.T) {
 				t.Errorf("%s: %s", page, text)
 			}
 		}
-		if all, table, _ := listClients(t, admin, cli.ListClientsOptions{Principal: "viewer", ID: new("streambus-admin")}); len(all) != 1 || len(all["streambus-admin"].Errors) > 0 {
+		if all, table, _ := listClients(t, admin, operations.ListClientsOptions{Principal: "viewer", ID: new("streambus-admin")}); len(all) != 1 || len(all["streambus-admin"].Errors) > 0 {
 			t.Errorf("the pages have left errors:\n%s", table)
 		}
 		web.expect("GET /clients?byHost=true", "", 200, "127.0.0.1")
@@ -247,7 +248,7 @@ func TestClientListReportsThatKafkaLacksIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer kafka.Close()
-	list, err := cli.ListClients(t.Context(), cli.Target{Bootstrap: kafka.ListenAddrs()}, cli.ListClientsOptions{})
+	list, err := operations.ListClients(t.Context(), operations.Target{Bootstrap: kafka.ListenAddrs()}, operations.ListClientsOptions{})
 	if list != nil || !errors.Is(err, extension.Clients.ErrUnsupported) {
 		t.Errorf("got %v, %v", list, err)
 	}

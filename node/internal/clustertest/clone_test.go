@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -41,9 +41,9 @@ func (b *backupTest) offload(value string) {
 }
 
 func (b *backupTest) fork(takeOver bool) {
-	var to cli.Target
+	var to operations.Target
 	to.Bootstrap = []string{b.node.Addr()}
-	_, err := cli.ForkTimeline(b.Context(), to, cli.ForkTimelineOptions{TakeOver: takeOver})
+	_, err := operations.ForkTimeline(b.Context(), to, operations.ForkTimelineOptions{TakeOver: takeOver})
 	b.check(err)
 }
 

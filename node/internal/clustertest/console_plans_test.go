@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -83,7 +84,7 @@ func TestCopyReplayAndExportPreserveRecords(t *testing.T) {
 		export := u.must("GET "+html.UnescapeString(exportLink.FindStringSubmatch(u.must("GET /topics/orders", ""))[1]), "")
 		options := cli.NewProduceOptions("imported")
 		options.Input = cli.InputJSON
-		_, err := cli.Produce(t.Context(), cli.Target{Client: client(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()))}, options, strings.NewReader(export))
+		_, err := cli.Produce(t.Context(), operations.Target{Client: client(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()))}, options, strings.NewReader(export))
 		if err != nil {
 			t.Fatal(err)
 		}

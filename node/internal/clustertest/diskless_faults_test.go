@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -67,7 +67,7 @@ func TestDisklessObjectsOutliveAnUnmountedVolume(t *testing.T) {
 func (z *zones) elect(topic, kind string, broker int32) {
 	z.t.Helper()
 	testwait.Until(z.t, fmt.Sprint("broker ", broker, " is elected"), func() bool {
-		_, _ = cli.ElectLeaders(z.t.Context(), target(z.t, z.nodes[1]), cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: topic}}, Type: kind})
+		_, _ = operations.ElectLeaders(z.t.Context(), target(z.t, z.nodes[1]), operations.ElectLeadersOptions{Partitions: []operations.PartitionSelection{{Topic: topic}}, Type: kind})
 		return partitionOf(z.nodes[1].Quorum().Image(), topic).Leader == broker
 	})
 }

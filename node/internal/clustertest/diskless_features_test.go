@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -182,7 +182,7 @@ func TestVerifyRepairsDisklessReplica(t *testing.T) {
 		f := startReplicaFixture(t, allDiskless(t.TempDir())...)
 		f.create("missing", "delete", "abcd")
 		f.create("changed", "delete", "abcd")
-		f.expect(cli.VerifyReplicasOptions{}, true, "2 consistent")
+		f.expect(operations.VerifyReplicasOptions{}, true, "2 consistent")
 		var previous kafkaproto.Batch
 		f.tamper(3, map[string]batchEdit{"missing": dropAt(2), "changed": func(b kafkaproto.Batch) kafkaproto.Batch {
 			if !b.IsReference() {
@@ -195,10 +195,10 @@ func TestVerifyRepairsDisklessReplica(t *testing.T) {
 			previous = b
 			return b
 		}})
-		f.expect(cli.VerifyReplicasOptions{}, false, "2 different",
+		f.expect(operations.VerifyReplicasOptions{}, false, "2 different",
 			"offset 2: present on brokers 1 and 2, missing on broker 3", "offset 2: present on brokers 1 and 2, different on broker 3")
-		f.expect(cli.VerifyReplicasOptions{Repair: true}, true, "2 repaired")
-		f.expect(cli.VerifyReplicasOptions{}, true, "2 consistent")
+		f.expect(operations.VerifyReplicasOptions{Repair: true}, true, "2 repaired")
+		f.expect(operations.VerifyReplicasOptions{}, true, "2 consistent")
 	})
 }
 
@@ -215,8 +215,8 @@ func TestDisklessMirrorsShareUploads(t *testing.T) {
 	}
 	source.must("POST /v1/records?topic=orders", records.String())
 	mirror := startDisklessAPI(t, "diskless.upload.interval.ms=1000")
-	_, err := cli.AskLink(t.Context(), target(t, mirror.node), cli.LinkRequest{
-		Op: "create", Name: "link", Source: &cli.LinkAccess{Bootstrap: []string{source.node.Addr()}}, Settings: cli.LinkSettings{Readable: true}, Force: true,
+	_, err := operations.AskLink(t.Context(), target(t, mirror.node), operations.LinkRequest{
+		Op: "create", Name: "link", Source: &operations.LinkAccess{Bootstrap: []string{source.node.Addr()}}, Settings: operations.LinkSettings{Readable: true}, Force: true,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestDisklessTopicPreventsImportRollback(t *testing.T) {
 			nodes[id] = startNode(t, disk, allDiskless(store, settings...)...)
 		}
 		produce(t, client(t, nodes[2]), "clicks", "a")
-		_, err := cli.ImportBack(t.Context(), target(t, nodes[2]), cli.ImportBackOptions{Confirm: func() error { return nil }})
+		_, err := operations.ImportBack(t.Context(), target(t, nodes[2]), operations.ImportBackOptions{Confirm: func() error { return nil }})
 		if !strings.Contains(fmt.Sprint(err), "topic clicks is diskless") {
 			t.Errorf("import back returns %v", err)
 		}

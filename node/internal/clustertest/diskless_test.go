@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/system/env"
@@ -196,7 +197,7 @@ func (z *zones) tierAll() {
 
 // finding returns the objects of a health check's finding, or "".
 func (z *zones) finding(check string) string {
-	report, err := cli.CheckHealth(z.t.Context(), target(z.t, z.nodes[1]), health.Options{})
+	report, err := operations.CheckHealth(z.t.Context(), target(z.t, z.nodes[1]), health.Options{})
 	z.check(err)
 	for _, f := range report.Findings {
 		if f.Check == check {

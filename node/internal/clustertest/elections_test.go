@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -46,7 +46,7 @@ func TestUncleanElectionAndItsDryRunChooseTheLongestLog(t *testing.T) {
 			if p := partitionOf(first.Quorum().Image(), "orders"); p.Leader != controller.NoLeader {
 				t.Fatalf("broker %d leads before the election", p.Leader)
 			}
-			list, err := cli.ElectLeaders(t.Context(), to, cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: "orders"}}, Type: "unclean", DryRun: dryRun})
+			list, err := operations.ElectLeaders(t.Context(), to, operations.ElectLeadersOptions{Partitions: []operations.PartitionSelection{{Topic: "orders"}}, Type: "unclean", DryRun: dryRun})
 			if err != nil || len(list) != 1 || list[0].Next != 3 {
 				t.Fatalf("dry run %v: %+v, %v; want broker 3", dryRun, list, err)
 			}

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/kafkaproto"
@@ -81,7 +81,7 @@ func TestGatewayShowsAllNodesAsOneBroker(t *testing.T) {
 		if changed, err := admin.AlterBrokerConfigs(ctx, nil, m.Controller); err != nil || !strings.Contains(changed[0].ErrMessage, "gateway") {
 			t.Errorf("a change of one broker: %v, %v", changed, err)
 		}
-		if _, err := cli.Balance(ctx, cli.Target{Client: g.client()}, cli.MoveOptions{}); err == nil || !strings.Contains(err.Error(), "gateway") {
+		if _, err := operations.Balance(ctx, operations.Target{Client: g.client()}, operations.MoveOptions{}); err == nil || !strings.Contains(err.Error(), "gateway") {
 			t.Errorf("balancing: %v", err)
 		}
 	})
@@ -179,8 +179,8 @@ func TestGatewayAppliesClientACLsAndQuotas(t *testing.T) {
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 		direct := client(t, g.nodes[1])
 		for user, host := range map[string]string{"bob": "127.0.0.1", "admin": "10.0.0.7"} {
-			acl := cli.ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{user}, AllowHosts: []string{host}, Operations: []string{"write"}}
-			if _, err := cli.AddACLs(t.Context(), cli.Target{Client: direct}, acl); err != nil {
+			acl := operations.ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{user}, AllowHosts: []string{host}, Operations: []string{"write"}}
+			if _, err := operations.AddACLs(t.Context(), operations.Target{Client: direct}, acl); err != nil {
 				t.Fatal(err)
 			}
 		}

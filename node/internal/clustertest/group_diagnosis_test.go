@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health/diagnosis"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -23,7 +24,7 @@ import (
 
 // diagnoses returns the diagnosis of each group, as `group list` shows it.
 func (o onCall) diagnoses() map[string]*diagnosis.Diagnosis {
-	list, _ := cli.ListGroups(o.t.Context(), o.target, cli.ListGroupsOptions{}) // a stopped broker fails
+	list, _ := operations.ListGroups(o.t.Context(), o.target, operations.ListGroupsOptions{}) // a stopped broker fails
 	list.AddDetails(o.t.Context(), o.target)
 	found := map[string]*diagnosis.Diagnosis{}
 	for _, g := range list {
@@ -228,7 +229,7 @@ func TestDiagnosisOfEachKindOfGroup(t *testing.T) {
 		if page := o.must("GET /group?name=next-generation", ""); !strings.Contains(page, "Time lag") || strings.Contains(page, ">0 s<") {
 			t.Errorf("want an unknown time lag without a commit: %s", page)
 		}
-		described, err := cli.DescribeGroups(t.Context(), o.target, cli.DescribeGroupsOptions{All: true, View: cli.GroupOffsets})
+		described, err := operations.DescribeGroups(t.Context(), o.target, operations.DescribeGroupsOptions{All: true, View: operations.GroupOffsets})
 		o.check(err)
 		var text strings.Builder
 		o.check(cli.WriteGroupDescriptions(&text, described))
@@ -278,7 +279,7 @@ func TestDiagnosisNamesTheCause(t *testing.T) {
 		o.check(err)
 
 		time.Sleep(90 * time.Second)
-		list, _ := cli.ListGroups(t.Context(), o.target, cli.ListGroupsOptions{})
+		list, _ := operations.ListGroups(t.Context(), o.target, operations.ListGroupsOptions{})
 		list.AddDetails(t.Context(), o.target)
 		var text strings.Builder
 		o.check(cli.WriteGroupList(&text, list))

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -131,9 +131,9 @@ func dialTLS(t testing.TB, c *tls.Config) kgo.Opt {
 	})
 }
 
-// target is the node as the functions of package cli reach it.
-func target(t testing.TB, n *Node) cli.Target {
-	return cli.Target{Bootstrap: []string{n.Addr()}, Options: []kgo.Opt{dial(t)}}
+// target is the node as the functions of package operations reach it.
+func target(t testing.TB, n *Node) operations.Target {
+	return operations.Target{Bootstrap: []string{n.Addr()}, Options: []kgo.Opt{dial(t)}}
 }
 
 // leader finds a partition that the node leads.

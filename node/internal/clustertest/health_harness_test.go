@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -25,7 +25,7 @@ var healthSettings = []string{"admin.listener=127.0.0.1:0", "offsets.topic.num.p
 // onCall reads a node's health reports by the command's function and by the API.
 type onCall struct {
 	apiUser
-	target cli.Target
+	target operations.Target
 }
 
 func onCallAt(t *testing.T, n *Node) onCall {
@@ -49,7 +49,7 @@ func (o onCall) check(err error) {
 func (o onCall) await(what any, ok func(*health.Report) bool) {
 	o.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		fromCommand, err := cli.CheckHealth(o.t.Context(), o.target, health.Options{})
+		fromCommand, err := operations.CheckHealth(o.t.Context(), o.target, health.Options{})
 		o.check(err)
 		var fromAPI health.Report
 		text := o.must("GET /v1/health", "")

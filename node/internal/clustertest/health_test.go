@@ -24,7 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/streambus/streambus/admin/cli"
-	"github.com/streambus/streambus/admin/cli/doctor"
+	"github.com/streambus/streambus/admin/operations"
+	"github.com/streambus/streambus/admin/operations/doctor"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/diagnosis"
@@ -223,7 +224,7 @@ func TestHealthOfLaggingGroup(t *testing.T) {
 		o.finds("group_lagging billing: stuck")
 		o.probes("/v1/health", true, `"healthy":true`)
 		o.probes("/v1/health?groups=true", true, `"status":"warning"`)
-		if r, err := cli.CheckHealth(t.Context(), o.target, health.Options{Groups: true}); err != nil || r.Healthy {
+		if r, err := operations.CheckHealth(t.Context(), o.target, health.Options{Groups: true}); err != nil || r.Healthy {
 			t.Errorf("with groups: %+v, %v", r, err)
 		}
 		o.must("PATCH /v1/configs/group/billing", `{"set":{"lag.objective.ms":"-1"}}`)
@@ -247,7 +248,7 @@ func TestHealthRespectsACLs(t *testing.T) {
 			u := onCallAt(t, n)
 			u.user = user
 			u.password = "secret"
-			u.target.SASL = cli.SASL{Mechanism: "SCRAM-SHA-256", User: user, PasswordFile: passwordFile}
+			u.target.SASL = operations.SASL{Mechanism: "SCRAM-SHA-256", User: user, PasswordFile: passwordFile}
 			c, err := u.target.Connect(t.Context())
 			o.check(err)
 			t.Cleanup(c.Close)
@@ -256,7 +257,7 @@ func TestHealthRespectsACLs(t *testing.T) {
 		admin, adminClient := as("admin")
 		bob, bobClient := as("bob")
 		admin.fallBehind(adminClient)
-		if _, err := cli.CheckHealth(t.Context(), bob.target, health.Options{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		if _, err := operations.CheckHealth(t.Context(), bob.target, health.Options{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			t.Errorf("without DESCRIBE on the cluster: %v", err)
 		}
 		admin.must("POST /v1/acls", `{"cluster":true,"allowPrincipals":["bob"],"operations":["describe"]}`)
@@ -291,8 +292,8 @@ func TestHealthRespectsACLs(t *testing.T) {
 		}
 
 		admin.must("POST /v1/acls", `{"topics":["orders"],"allowPrincipals":["bob"],"operations":["describe"]}`)
-		described, _ := cli.DescribeGroups(t.Context(), bob.target, cli.DescribeGroupsOptions{Groups: []string{"billing"}, View: cli.GroupOffsets})
-		if len(described) != 1 || !slices.ContainsFunc(described[0].Partitions, func(p cli.GroupPartition) bool { return p.Topic == "orders" && p.Lag != nil }) {
+		described, _ := operations.DescribeGroups(t.Context(), bob.target, operations.DescribeGroupsOptions{Groups: []string{"billing"}, View: operations.GroupOffsets})
+		if len(described) != 1 || !slices.ContainsFunc(described[0].Partitions, func(p operations.GroupPartition) bool { return p.Topic == "orders" && p.Lag != nil }) {
 			t.Errorf("the hidden topic of a member hides the lag of the other: %+v", described)
 		}
 		for tag, want := range map[uint32]error{kafkaproto.TagUnreadFrom: nil, kafkaproto.TagBacklog: kerr.ClusterAuthorizationFailed} {

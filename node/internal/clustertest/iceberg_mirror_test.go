@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension/icebergstatus"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -54,8 +54,8 @@ func (w *icebergTest) register(subject, avroType string) {
 // link mirrors one topic with a link of the same name.
 func (w *icebergMirror) link(topic string) {
 	w.Helper()
-	_, err := cli.AskLink(w.Context(), target(w.T, w.node), cli.LinkRequest{
-		Op: "create", Mode: "readable", Name: topic, Source: &cli.LinkAccess{Bootstrap: []string{w.source.node.Addr()}}, Settings: cli.LinkSettings{Topics: topic},
+	_, err := operations.AskLink(w.Context(), target(w.T, w.node), operations.LinkRequest{
+		Op: "create", Mode: "readable", Name: topic, Source: &operations.LinkAccess{Bootstrap: []string{w.source.node.Addr()}}, Settings: operations.LinkSettings{Topics: topic},
 	})
 	w.check(err)
 }
@@ -101,7 +101,7 @@ func TestIcebergFormerMirrorDecodesOnlyItsOwnRecords(t *testing.T) {
 			w.source.register("other-value", "bytes")
 			w.mirrorSchemas()
 			testwait.NoError(t, func() error {
-				_, err := cli.AskLink(t.Context(), target(t, w.node), cli.LinkRequest{Op: op, Name: "orders", MaxLag: 1000, HoldMillis: 10_000, Force: true})
+				_, err := operations.AskLink(t.Context(), target(t, w.node), operations.LinkRequest{Op: op, Name: "orders", MaxLag: 1000, HoldMillis: 10_000, Force: true})
 				return err
 			})
 			w.awaitStatus("another remedy or a result", func(s icebergstatus.Topic) bool { return strings.Contains(s.Error, "new table") || s.Records > 0 })
@@ -125,7 +125,7 @@ func TestIcebergFormerMirrorReplaysOnlyItsOwnDeadLetters(t *testing.T) {
 	restart("schema.registry.url=http://" + empty.node.AdminAddr() + "/schema-registry")
 	w.awaitStatus("the mirrored dead letters", func(s icebergstatus.Topic) bool { return s.DeadLetters == 2 })
 	testwait.NoError(t, func() error {
-		_, err := cli.AskLink(t.Context(), target(t, w.node), cli.LinkRequest{Op: "promote", Name: "orders", Force: true})
+		_, err := operations.AskLink(t.Context(), target(t, w.node), operations.LinkRequest{Op: "promote", Name: "orders", Force: true})
 		return err
 	})
 	w.send("\x00\x00\x00\x00\x01c")

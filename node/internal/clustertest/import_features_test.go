@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/health"
@@ -60,7 +60,7 @@ func TestFeatureUpgradeWaitsForImportFinish(t *testing.T) {
 			if local != nil {
 				local = fmt.Errorf("%w: %s", local, *resp.ErrorMessage)
 			}
-			_, err = cli.UpdateFeatures(t.Context(), target(t, n), cli.UpdateFeaturesOptions{Levels: []string{"transaction.version"}}) // at any broker
+			_, err = operations.UpdateFeatures(t.Context(), target(t, n), operations.UpdateFeaturesOptions{Levels: []string{"transaction.version"}}) // at any broker
 			if !strings.Contains(fmt.Sprint(local), result) || !strings.Contains(fmt.Sprint(err), result) {
 				t.Errorf("want %s, got %v and %v", result, local, err)
 			}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
@@ -68,7 +68,7 @@ func TestImportRollbackRequiresAllNodes(t *testing.T) {
 		c := client(t, nodes[2])
 		goBack := func(want string) {
 			t.Helper()
-			_, err := cli.ImportBack(t.Context(), target(t, nodes[2]), cli.ImportBackOptions{Confirm: func() error { return nil }})
+			_, err := operations.ImportBack(t.Context(), target(t, nodes[2]), operations.ImportBackOptions{Confirm: func() error { return nil }})
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Fatalf("want %s, got %v", want, err)
 			}
@@ -88,7 +88,7 @@ func TestImportRollbackRequiresAllNodes(t *testing.T) {
 		produce(t, c, "orders", "four")
 
 		// Set the state that a killed command leaves behind.
-		if _, err := kadm.NewClient(c).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "import.back.step", Value: kadm.StringPtr(cli.BackStage)}}); err != nil {
+		if _, err := kadm.NewClient(c).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "import.back.step", Value: kadm.StringPtr(operations.BackStage)}}); err != nil {
 			t.Fatal(err)
 		}
 		restart(3, func() {})

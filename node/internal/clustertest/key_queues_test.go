@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension/keyqueues"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
@@ -28,10 +28,10 @@ func startFailingMember(t *testing.T, n *Node, topic string) {
 }
 
 // awaitKeyQueues waits until the group workers has these queues, each behind a record in backoff, and returns its description.
-func (u apiUser) awaitKeyQueues(want string) (d cli.GroupDescription) {
+func (u apiUser) awaitKeyQueues(want string) (d operations.GroupDescription) {
 	u.t.Helper()
 	testwait.Until(u.t, "the queues are "+want, func() bool {
-		var found struct{ Groups []cli.GroupDescription }
+		var found struct{ Groups []operations.GroupDescription }
 		_, response := u.call("GET /v1/groups/workers", "")
 		if json.Unmarshal([]byte(response), &found) != nil || len(found.Groups) != 1 || found.Groups[0].KeyOrder == nil {
 			return false

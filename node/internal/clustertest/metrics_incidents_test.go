@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/admin/telemetry/history"
 	"github.com/streambus/streambus/admin/telemetry/lag"
 	"github.com/streambus/streambus/controller"
@@ -211,7 +211,7 @@ func TestUncleanElectionIsCountedAndOutlastsTheController(t *testing.T) {
 		want.settleOn(t, c.nodes[1:]...)
 		seriesValues{partitionSeries("kafka_cluster_partition_insyncreplicascount", "orders"): "0"}.settleOn(t, brokers[4])
 
-		if _, err := cli.ElectLeaders(t.Context(), o.target, cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: "orders"}}, Type: "unclean"}); err != nil {
+		if _, err := operations.ElectLeaders(t.Context(), o.target, operations.ElectLeadersOptions{Partitions: []operations.PartitionSelection{{Topic: "orders"}}, Type: "unclean"}); err != nil {
 			t.Fatal(err)
 		}
 		elections("0 1 1 1").settleOn(t, c.nodes[1], c.nodes[2], c.nodes[3], brokers[4])

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -122,8 +122,8 @@ func (o *dirOutage) staysOffline(epoch kafkaproto.LeaderEpoch) {
 
 func (o *dirOutage) electUnclean() {
 	o.t.Helper()
-	options := cli.ElectLeadersOptions{Partitions: []cli.PartitionSelection{{Topic: "orders"}}, Type: "unclean"}
-	if _, err := cli.ElectLeaders(o.t.Context(), target(o.t, o.first), options); err != nil {
+	options := operations.ElectLeadersOptions{Partitions: []operations.PartitionSelection{{Topic: "orders"}}, Type: "unclean"}
+	if _, err := operations.ElectLeaders(o.t.Context(), target(o.t, o.first), options); err != nil {
 		o.t.Fatal(err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -27,12 +28,12 @@ func TestTopicDescribeShowsTheSavingOfTheCurrentLeaders(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		nodes, _, _ := startThree(t)
 		cluster := target(t, nodes[1])
-		_, err := cli.CreateTopic(t.Context(), cluster, cli.CreateTopicOptions{Name: "orders", Partitions: 6, ReplicationFactor: 3})
+		_, err := operations.CreateTopic(t.Context(), cluster, operations.CreateTopicOptions{Name: "orders", Partitions: 6, ReplicationFactor: 3})
 		if err != nil {
 			t.Fatal(err)
 		}
 		describe := func() string {
-			list, err := cli.DescribeTopics(t.Context(), cluster, []string{"orders"})
+			list, err := operations.DescribeTopics(t.Context(), cluster, []string{"orders"})
 			var out strings.Builder
 			if err != nil || cli.WriteTopicDescriptions(&out, list) != nil {
 				t.Fatal(err)

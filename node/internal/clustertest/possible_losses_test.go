@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -33,7 +33,7 @@ func TestPossibleLossesAreListedAndDismissed(t *testing.T) {
 			stopNode(t, brokers[id])
 		}
 		start(4)
-		if _, err := cli.ElectLeaders(t.Context(), o.target, cli.ElectLeadersOptions{All: true, Type: "unclean"}); err != nil {
+		if _, err := operations.ElectLeaders(t.Context(), o.target, operations.ElectLeadersOptions{All: true, Type: "unclean"}); err != nil {
 			t.Fatal(err)
 		}
 		awaitFinding := func(want bool) {
@@ -41,9 +41,9 @@ func TestPossibleLossesAreListedAndDismissed(t *testing.T) {
 				return slices.ContainsFunc(r.Findings, func(f health.Finding) bool { return f.Check == "records_possibly_lost" }) == want
 			})
 		}
-		expect := func(options cli.PossibleLossesOptions, want ...string) {
+		expect := func(options operations.PossibleLossesOptions, want ...string) {
 			t.Helper()
-			list, err := cli.ListPossibleLosses(t.Context(), o.target, options)
+			list, err := operations.ListPossibleLosses(t.Context(), o.target, options)
 			var got []string
 			for _, l := range list {
 				got = append(got, fmt.Sprintf("%s:%d %s from %d", l.Topic, l.Partition, l.Cause, l.From))
@@ -54,21 +54,21 @@ func TestPossibleLossesAreListedAndDismissed(t *testing.T) {
 		}
 		const orders, payments = "orders:0 unclean from 1", "payments:0 unclean from 0"
 		awaitFinding(true)
-		expect(cli.PossibleLossesOptions{}, orders, payments)
+		expect(operations.PossibleLossesOptions{}, orders, payments)
 
-		var usage *cli.UsageError
-		if _, err := cli.ListPossibleLosses(t.Context(), o.target, cli.PossibleLossesOptions{Dismiss: true}); !errors.As(err, &usage) {
+		var usage *operations.UsageError
+		if _, err := operations.ListPossibleLosses(t.Context(), o.target, operations.PossibleLossesOptions{Dismiss: true}); !errors.As(err, &usage) {
 			t.Errorf("dismissing without a selection: %v", err)
 		}
-		for _, missing := range []cli.PartitionSelection{{Topic: "missing"}, {Topic: "orders", Partitions: []int32{1}}} {
-			options := cli.PossibleLossesOptions{Partitions: []cli.PartitionSelection{{Topic: "payments"}, missing}, Dismiss: true}
-			if _, err := cli.ListPossibleLosses(t.Context(), o.target, options); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		for _, missing := range []operations.PartitionSelection{{Topic: "missing"}, {Topic: "orders", Partitions: []int32{1}}} {
+			options := operations.PossibleLossesOptions{Partitions: []operations.PartitionSelection{{Topic: "payments"}, missing}, Dismiss: true}
+			if _, err := operations.ListPossibleLosses(t.Context(), o.target, options); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 				t.Errorf("dismissing %+v: %v", missing, err)
 			}
 		}
-		expect(cli.PossibleLossesOptions{Partitions: []cli.PartitionSelection{{Topic: "orders", Partitions: []int32{0}}}, Dismiss: true}, orders)
-		expect(cli.PossibleLossesOptions{All: true, Dismiss: true}, payments)
-		expect(cli.PossibleLossesOptions{})
+		expect(operations.PossibleLossesOptions{Partitions: []operations.PartitionSelection{{Topic: "orders", Partitions: []int32{0}}}, Dismiss: true}, orders)
+		expect(operations.PossibleLossesOptions{All: true, Dismiss: true}, payments)
+		expect(operations.PossibleLossesOptions{})
 		awaitFinding(false)
 	})
 }

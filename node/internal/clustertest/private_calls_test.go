@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/clientlist"
 	"github.com/streambus/streambus/internal/extension/consistency"
@@ -31,9 +31,9 @@ import (
 // privateRequests has a request for each ACL of each call.
 var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 	extension.Link: {
-		kmsg.ACLOperationDescribe:      cli.LinkRequest{Op: "describe"},
-		kmsg.ACLOperationAlter:         cli.LinkRequest{Op: "delete", Name: "missing"},
-		kmsg.ACLOperationClusterAction: cli.LinkRequest{Op: "report", Name: "missing"},
+		kmsg.ACLOperationDescribe:      operations.LinkRequest{Op: "describe"},
+		kmsg.ACLOperationAlter:         operations.LinkRequest{Op: "delete", Name: "missing"},
+		kmsg.ACLOperationClusterAction: operations.LinkRequest{Op: "report", Name: "missing"},
 	},
 	extension.Health: {
 		kmsg.ACLOperationDescribe:        health.Request{},
@@ -44,7 +44,7 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationDescribe:      clientlist.Request{Principal: "another"},
 		kmsg.ACLOperationClusterAction: clientlist.Request{Local: true},
 	},
-	extension.ImportBack: {kmsg.ACLOperationAlterConfigs: extension.Raw(cli.AskPlan)},
+	extension.ImportBack: {kmsg.ACLOperationAlterConfigs: extension.Raw(operations.AskPlan)},
 	extension.Verify: {
 		kmsg.ACLOperationDescribe: consistency.Request{Op: consistency.OpPlan},
 		kmsg.ACLOperationAlter:    consistency.Request{Op: consistency.OpCheck, Topic: "missing", Repair: true},
@@ -61,7 +61,7 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 
 	extension.IcebergTakeOver: {kmsg.ACLOperationAlter: struct{}{}},
 	extension.ExplainACL:      {kmsg.ACLOperationDescribe: struct{}{}},
-	extension.ForkTimeline:    {kmsg.ACLOperationAlter: cli.ForkTimelineOptions{}},
+	extension.ForkTimeline:    {kmsg.ACLOperationAlter: operations.ForkTimelineOptions{}},
 	extension.SyncLatency:     {kmsg.ACLOperationClusterAction: struct{}{}},
 	extension.VerifyReplica:   {kmsg.ACLOperationClusterAction: struct{}{}},
 }
@@ -165,9 +165,9 @@ func TestPrivateCallEncodingIsStable(t *testing.T) {
 		request    any
 		head, body string
 	}{
-		{extension.Link, 0, cli.LinkRequest{Op: "describe"}, "0001ae4e11", `{"op":"describe"}`},
+		{extension.Link, 0, operations.LinkRequest{Op: "describe"}, "0001ae4e11", `{"op":"describe"}`},
 		{extension.Health, 0, health.Request{Local: true}, "0001cc4e0e", `{"local":true}`},
-		{extension.ImportBack, 4, extension.Raw(cli.AskPlan), "0101b84e04", "plan"},
+		{extension.ImportBack, 4, extension.Raw(operations.AskPlan), "0101b84e04", "plan"},
 	} {
 		req, err := c.call.Encode(c.request)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health/production"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -14,7 +15,7 @@ import (
 // expectNotReady looks for texts in the production report of the command and of the console, and returns the former.
 func (o onCall) expectNotReady(texts ...string) string {
 	o.t.Helper()
-	report, ready, err := cli.CheckProduction(o.t.Context(), o.target, nil)
+	report, ready, err := operations.CheckProduction(o.t.Context(), o.target, nil)
 	o.check(err)
 	var table strings.Builder
 	o.check(cli.WriteProductionReport(&table, report))

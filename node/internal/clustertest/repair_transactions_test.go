@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/testing/bubble"
 	"github.com/streambus/streambus/internal/testing/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -26,7 +26,7 @@ func TestRepairOfLostAbortMarkerKeepsTransactionAborted(t *testing.T) {
 	for name, loseMarker := range map[string]func(replicaFixture){
 		"missing batch": func(f replicaFixture) {
 			f.tamper(3, map[string]batchEdit{"orders": dropAt(marker)})
-			f.expect(cli.VerifyReplicasOptions{Topic: "orders", Repair: true}, true, "1 repaired")
+			f.expect(operations.VerifyReplicasOptions{Topic: "orders", Repair: true}, true, "1 repaired")
 		},
 		"corrupt WAL": func(f replicaFixture) {
 			read, err := logOf(f).Read(log.ReadRequest{From: marker, UpTo: marker + 1, MaxBytes: 1 << 20})

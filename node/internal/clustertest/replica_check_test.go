@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/consistency"
@@ -124,9 +125,9 @@ func (f replicaFixture) lead() {
 }
 
 // expect runs the command, and looks for texts in its output. It returns the report.
-func (f replicaFixture) expect(o cli.VerifyReplicasOptions, success bool, texts ...string) *cli.ReplicaReport {
+func (f replicaFixture) expect(o operations.VerifyReplicasOptions, success bool, texts ...string) *operations.ReplicaReport {
 	f.t.Helper()
-	report, err := cli.VerifyReplicas(f.t.Context(), f.onCall.target, o)
+	report, err := operations.VerifyReplicas(f.t.Context(), f.onCall.target, o)
 	var out strings.Builder
 	if report != nil {
 		f.onCall.check(cli.WriteReplicaReport(&out, report))
@@ -157,23 +158,23 @@ func TestVerifyFindsAndRepairsWrongReplicas(t *testing.T) {
 				f.create("compact-overwritten", "compact", "abcab")
 				edits["delete-overwritten"] = dropAt(1)
 				edits["compact-overwritten"] = dropAt(1)
-				f.expect(cli.VerifyReplicasOptions{}, true, "6 consistent")
+				f.expect(operations.VerifyReplicasOptions{}, true, "6 consistent")
 
 				f.tamper(broker, edits)
 				f.lead()
 				others := fmt.Sprint("present on brokers 1 and ", 5-broker)
 				missing := fmt.Sprint(others, ", missing on broker ", broker)
 				changed := fmt.Sprint(others, ", different on broker ", broker)
-				f.expect(cli.VerifyReplicasOptions{}, false, "1 consistent, 0 repaired, 5 different",
+				f.expect(operations.VerifyReplicasOptions{}, false, "1 consistent, 0 repaired, 5 different",
 					"delete-missing:0 different\n  the record at offset 2: "+missing, "compact-missing:0 different\n  the record at offset 2: "+missing,
 					"delete-changed:0 different\n  the record at offset 2: "+changed, "compact-changed:0 different\n  the record at offset 2: "+changed,
 					"delete-overwritten:0 different\n  the record at offset 1: "+missing)
 				f.onCall.finds("replicas_differ offset 2: "+missing, "replicas_differ delete-overwritten:0")
 				f.onCall.await("each partition is listed once", func(r *health.Report) bool { return len(r.Findings) > 0 && r.Findings[0].Count == 5 })
 
-				f.expect(cli.VerifyReplicasOptions{Repair: true}, true, "1 consistent, 5 repaired", fmt.Sprint("replicated again on broker ", broker))
+				f.expect(operations.VerifyReplicasOptions{Repair: true}, true, "1 consistent, 5 repaired", fmt.Sprint("replicated again on broker ", broker))
 				f.onCall.clears()
-				f.expect(cli.VerifyReplicasOptions{}, true, "6 consistent")
+				f.expect(operations.VerifyReplicasOptions{}, true, "6 consistent")
 				f.lead()
 				for _, topic := range []string{"delete-missing", "delete-changed", "compact-missing", "compact-changed"} {
 					want := map[kafkaproto.Offset]string{0: "0", 1: "1", 2: "2", 3: "3", 4: "4"}
@@ -196,17 +197,17 @@ func TestVerifyRepairsOnlyWithMajority(t *testing.T) {
 		f.tamper(3, map[string]batchEdit{"extra": dropAt(1), "compact-extra": dropAt(1), "three-versions": changeAt(1, 'y'), "two-wrong": dropAt(2)})
 
 		extra := "the record at offset 1: present on broker 1, missing on brokers 2 and 3\n"
-		f.expect(cli.VerifyReplicasOptions{Repair: true}, false, "0 repaired, 4 different", "compact-extra:0 different\n  "+extra,
+		f.expect(operations.VerifyReplicasOptions{Repair: true}, false, "0 repaired, 4 different", "compact-extra:0 different\n  "+extra,
 			"\nextra:0 different\n  "+extra, "add --discard-extra", "no majority of the 3 replicas agrees on offset 1", "no majority is intact")
-		f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, extra)
-		f.expect(cli.VerifyReplicasOptions{Topic: "extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
-		f.expect(cli.VerifyReplicasOptions{Topic: "compact-extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
+		f.expect(operations.VerifyReplicasOptions{Topic: "extra"}, false, extra)
+		f.expect(operations.VerifyReplicasOptions{Topic: "extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
+		f.expect(operations.VerifyReplicasOptions{Topic: "compact-extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
 
 		// The two remaining replicas are no majority if they disagree.
 		stopNode(t, f.nodes[3])
 		await(t, "broker 3 is out of sync", f.nodes[1:3], func(img *controller.Image) bool { return !img.Active(3) })
-		f.expect(cli.VerifyReplicasOptions{Topic: "two-wrong", Repair: true}, false, "1 different", "broker 3 was not compared", "no majority")
-		f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, "1 incomplete", "broker 3 was not compared: it is not in the ISR")
+		f.expect(operations.VerifyReplicasOptions{Topic: "two-wrong", Repair: true}, false, "1 different", "broker 3 was not compared", "no majority")
+		f.expect(operations.VerifyReplicasOptions{Topic: "extra"}, false, "1 incomplete", "broker 3 was not compared: it is not in the ISR")
 		f.start(3)
 		if findings := f.nodes[3].Monitor.LocalStatus(t.Context()).ReplicaFaults.Differing; len(findings) != 2 {
 			t.Errorf("findings after a restart: %v", findings)
@@ -237,7 +238,7 @@ func TestVerifyRemembersFormerCompaction(t *testing.T) {
 		f.tamper(3, map[string]batchEdit{"orders": dropAt(1)})
 		f.reassign("orders", 2, 3)
 		await(t, "only restarted brokers have replicas", f.nodes[1:], func(img *controller.Image) bool { return len(partitionOf(img, "orders").Replicas) == 2 })
-		if report := f.expect(cli.VerifyReplicasOptions{}, true); !report.Partitions[0].Compacted {
+		if report := f.expect(operations.VerifyReplicasOptions{}, true); !report.Partitions[0].Compacted {
 			t.Errorf("got %+v, want a logical comparison", report)
 		}
 	})
@@ -257,9 +258,9 @@ func TestVerifyFailsIfNothingIsCompared(t *testing.T) {
 		n, o := startOnCall(t, env.NewMem())
 		f := replicaFixture{&healthCluster{t: t}, o}
 		createOrders(t, n)
-		f.expect(cli.VerifyReplicasOptions{}, false, "nothing was compared")
-		f.expect(cli.VerifyReplicasOptions{Topic: "missing"}, false, `topic "missing" does not exist`)
-		f.expect(cli.VerifyReplicasOptions{Repair: true, DiscardExtra: true}, false, "requires --repair and a topic")
+		f.expect(operations.VerifyReplicasOptions{}, false, "nothing was compared")
+		f.expect(operations.VerifyReplicasOptions{Topic: "missing"}, false, `topic "missing" does not exist`)
+		f.expect(operations.VerifyReplicasOptions{Repair: true, DiscardExtra: true}, false, "requires --repair and a topic")
 	})
 }
 
@@ -304,19 +305,19 @@ func TestHealthReportsWhichReplicasWereCompared(t *testing.T) {
 		f.create("good", "delete", "abc")
 		f.create("bad", "delete", "abc")
 		f.onCall.verifier("replicas", "never", "0 of 2")
-		f.expect(cli.VerifyReplicasOptions{Topic: "good"}, true)
+		f.expect(operations.VerifyReplicasOptions{Topic: "good"}, true)
 		f.onCall.verifier("replicas", "partial", "1 of 2")
 
 		f.tamper(2, map[string]batchEdit{"bad": dropAt(1)})
 		f.onCall.verifier("replicas", "partial", "1 of 2") // from the next leader
 		f.lead()
 		f.onCall.verifier("replicas", "partial", "1 of 2") // from the disk
-		f.expect(cli.VerifyReplicasOptions{}, false)
-		f.expect(cli.VerifyReplicasOptions{Topic: "good"}, true)
+		f.expect(operations.VerifyReplicasOptions{}, false)
+		f.expect(operations.VerifyReplicasOptions{Topic: "good"}, true)
 		onCallAt(t, f.nodes[3]).verifier("replicas", "failed", "different: 1")
 
 		stopNode(t, f.nodes[2])
-		f.expect(cli.VerifyReplicasOptions{}, false, "2 incomplete")
+		f.expect(operations.VerifyReplicasOptions{}, false, "2 incomplete")
 		f.onCall.verifier("replicas", "failed", "different: 1")
 		_, err := adminOf(t, f.nodes[1]).DeleteTopic(t.Context(), "bad")
 		f.onCall.check(err)

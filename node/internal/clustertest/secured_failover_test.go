@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
@@ -26,8 +26,8 @@ func TestSecuredClientsKeepTheirRightsAfterALeaderFails(t *testing.T) {
 		}
 		admin := as("admin")
 		old := ordersOnThree(t, admin, nodes)
-		acl := cli.ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{"bob"}, Operations: []string{"write"}}
-		if _, err := cli.AddACLs(t.Context(), cli.Target{Client: admin}, acl); err != nil {
+		acl := operations.ACLSelection{Topics: []string{"orders"}, AllowPrincipals: []string{"bob"}, Operations: []string{"write"}}
+		if _, err := operations.AddACLs(t.Context(), operations.Target{Client: admin}, acl); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "the ACL", nodes[1:], func(img *controller.Image) bool { return img.Rules().Len() == 1 })

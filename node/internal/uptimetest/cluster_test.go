@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -162,8 +162,8 @@ func (c *cluster) stop() {
 	stops.Wait()
 }
 
-func (c *cluster) target() cli.Target {
-	return cli.Target{Bootstrap: c.brokers(), Options: []kgo.Opt{kgo.Dialer(bubble.Dialer(c.t))}}
+func (c *cluster) target() operations.Target {
+	return operations.Target{Bootstrap: c.brokers(), Options: []kgo.Opt{kgo.Dialer(bubble.Dialer(c.t))}}
 }
 
 // client returns a client, which the caller closes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -53,7 +53,7 @@ func (s *slowJob) expect(when string, records, within int, behind bool) {
 	for step := range 3 * (within + 3) {
 		s.produce(records)
 		time.Sleep(20 * time.Second)
-		report, err := cli.CheckHealth(s.t.Context(), s.cluster.target(), health.Options{})
+		report, err := operations.CheckHealth(s.t.Context(), s.cluster.target(), health.Options{})
 		check(s.t, err)
 		findings := fmt.Sprint(report.Findings)
 		found := strings.Contains(findings, fmt.Sprintf("the job %s falls behind", s.job)) && strings.Contains(findings, s.remedy)
@@ -92,9 +92,9 @@ func TestHealthReportsLinkThatFallsBehind(t *testing.T) {
 	withSlowJob(t, jobs.Link, func(s *slowJob) {
 		const recordBytes = 100_000
 		source := s.workload.source.OptValue(kgo.SeedBrokers).([]string)
-		_, err := cli.AskLink(s.t.Context(), s.cluster.target(), cli.LinkRequest{
-			Op: "create", Name: "source", Mode: "readable", Force: true, Source: &cli.LinkAccess{Bootstrap: source},
-			Settings: cli.LinkSettings{Readable: true, Bandwidth: recordBytes / 5},
+		_, err := operations.AskLink(s.t.Context(), s.cluster.target(), operations.LinkRequest{
+			Op: "create", Name: "source", Mode: "readable", Force: true, Source: &operations.LinkAccess{Bootstrap: source},
+			Settings: operations.LinkSettings{Readable: true, Bandwidth: recordBytes / 5},
 		})
 		check(s.t, err)
 		s.client = s.workload.source

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/health/jobs"
 	"github.com/streambus/streambus/internal/system/env"
@@ -98,14 +98,14 @@ func TestHealthNamesEachJobThatHangs(t *testing.T) {
 			if !ok {
 				t.Fatalf("the test does not hang the job %s", job)
 			}
-			r.awaitHealth(fmt.Sprint("before ", job, " hangs"), func(report *cli.HealthReport) bool { return report.Healthy })
+			r.awaitHealth(fmt.Sprint("before ", job, " hangs"), func(report *operations.HealthReport) bool { return report.Healthy })
 			resume := r.hang(h)
 			named := fmt.Sprintf("the job %s ", job)
 			began := time.Now()
 			if h.work != nil {
 				h.work(r.workload)
 			}
-			r.awaitHealth(fmt.Sprint("while ", job, " hangs"), func(report *cli.HealthReport) bool {
+			r.awaitHealth(fmt.Sprint("while ", job, " hangs"), func(report *operations.HealthReport) bool {
 				return !report.Healthy && strings.Contains(fmt.Sprint(report.Findings), named)
 			})
 			if took := time.Since(began); took < jobs.Timeout {
@@ -113,7 +113,7 @@ func TestHealthNamesEachJobThatHangs(t *testing.T) {
 			}
 			resume()
 		}
-		r.awaitHealth("at the end", func(report *cli.HealthReport) bool { return report.Healthy })
+		r.awaitHealth("at the end", func(report *operations.HealthReport) bool { return report.Healthy })
 		for idle := time.Duration(0); idle < 2*settleTime; idle += jobs.Timeout / 2 {
 			time.Sleep(jobs.Timeout / 2)
 			r.checkHealthy()
@@ -141,7 +141,7 @@ func (r *run) hang(h hang) (resume func()) {
 }
 
 // awaitHealth writes to every topic once a minute, until a report is accepted.
-func (r *run) awaitHealth(when string, accept func(*cli.HealthReport) bool) {
+func (r *run) awaitHealth(when string, accept func(*operations.HealthReport) bool) {
 	const timeout = 45 * time.Minute
 	w := r.workload
 	for began := time.Now(); ; time.Sleep(time.Minute) {
@@ -150,7 +150,7 @@ func (r *run) awaitHealth(when string, accept func(*cli.HealthReport) bool) {
 			w.produce(r.t.Context(), w.client, topic)
 		}
 		w.produce(r.t.Context(), w.source, mirrorTopic)
-		report, err := cli.CheckHealth(r.t.Context(), r.cluster.target(), health.Options{})
+		report, err := operations.CheckHealth(r.t.Context(), r.cluster.target(), health.Options{})
 		check(r.t, err)
 		if accept(report) {
 			r.t.Logf("%s: %v", when, time.Since(began).Round(time.Minute))

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -163,7 +163,7 @@ func (r *run) window() (peak, heap usage) {
 }
 
 func (r *run) checkHealthy() {
-	report, err := cli.CheckHealth(r.t.Context(), r.cluster.target(), health.Options{})
+	report, err := operations.CheckHealth(r.t.Context(), r.cluster.target(), health.Options{})
 	check(r.t, err)
 	if !report.Healthy {
 		r.t.Errorf("cycle %d: the cluster is not healthy: %+v", r.workload.cycles, report.Findings)

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // topics are the topics that exist for the whole run, with their configs. Each has one partition. The link adds mirrorTopic.
@@ -60,9 +60,9 @@ func newWorkload(c, source *cluster, random *rand.Rand) *workload {
 		w.createTopic(w.client, name, 1, replicas, configs...)
 	}
 	w.createTopic(w.source, mirrorTopic, 1, 1)
-	_, err := cli.AskLink(w.t.Context(), c.target(), cli.LinkRequest{
-		Op: "create", Name: "source", Mode: "readable", Source: &cli.LinkAccess{Bootstrap: source.brokers()},
-		Settings: cli.LinkSettings{Readable: true, Replicas: int16(len(c.members))},
+	_, err := operations.AskLink(w.t.Context(), c.target(), operations.LinkRequest{
+		Op: "create", Name: "source", Mode: "readable", Source: &operations.LinkAccess{Bootstrap: source.brokers()},
+		Settings: operations.LinkSettings{Readable: true, Replicas: int16(len(c.members))},
 	})
 	check(w.t, err)
 	return w

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin/bench"
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // The subjects of these rows serve clients over TLS alone, and want a login. They have the same key, and the same user.
@@ -66,7 +66,7 @@ func newIdentity(dir string) (*identity, error) {
 	trusted := x509.NewCertPool()
 	trusted.AppendCertsFromPEM(text)
 	i.client.TLS = &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS12}
-	i.client.Login, err = cli.SASL{Mechanism: "SCRAM-SHA-512", User: "bench", Password: "secret"}.Login()
+	i.client.Login, err = operations.SASL{Mechanism: "SCRAM-SHA-512", User: "bench", Password: "secret"}.Login()
 	return i, errors.Join(err, os.WriteFile(i.file, text, 0o600))
 }
 

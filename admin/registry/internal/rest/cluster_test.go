@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -156,12 +156,12 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 	source := start(t, embedded.Options{})
 	standby := start(t, embedded.Options{})
 	source.run("POST /subjects/kept/versions {$int} => 200")
-	link := func(req cli.LinkRequest) (*cli.LinkAnswer, error) {
+	link := func(req operations.LinkRequest) (*operations.LinkAnswer, error) {
 		req.Name = "pair"
-		return cli.AskLink(t.Context(), cli.Target{Bootstrap: standby.Addrs()}, req)
+		return operations.AskLink(t.Context(), operations.Target{Bootstrap: standby.Addrs()}, req)
 	}
-	_, err := link(cli.LinkRequest{
-		Op: "create", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}, Back: &cli.LinkAccess{Bootstrap: standby.Addrs()}, Settings: cli.LinkSettings{From: source.Addrs()},
+	_, err := link(operations.LinkRequest{
+		Op: "create", Source: &operations.LinkAccess{Bootstrap: source.Addrs()}, Back: &operations.LinkAccess{Bootstrap: standby.Addrs()}, Settings: operations.LinkSettings{From: source.Addrs()},
 	})
 	check(t, err)
 	awaitID := func(f *fixture, id string) {
@@ -177,8 +177,8 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 		DELETE /subjects/gone => 200
 		DELETE /subjects/gone?permanent=true => 200`)
 	testwait.Until(t, "the link switches", func() bool {
-		_, _ = link(cli.LinkRequest{Op: "switch", MaxLag: 1000, HoldMillis: 10_000}) // a failed attempt is repeated
-		status, err := link(cli.LinkRequest{Op: "describe"})
+		_, _ = link(operations.LinkRequest{Op: "switch", MaxLag: 1000, HoldMillis: 10_000}) // a failed attempt is repeated
+		status, err := link(operations.LinkRequest{Op: "describe"})
 		return err == nil && status.Links[0].State == "leading"
 	})
 	standby.run(`POST /subjects/new/versions {$string} => 200 "id":3,`)
@@ -188,10 +188,10 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 
 func TestTopicRestoreFillsProtectedTopics(t *testing.T) {
 	f := start(t, embedded.Options{})
-	record := cli.CopiedRecord{Key: []byte(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}`), Value: []byte(schemaFields.Replace(`{"id":7,$int}`))}
+	record := operations.CopiedRecord{Key: []byte(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}`), Value: []byte(schemaFields.Replace(`{"id":7,$int}`))}
 	owned := map[string]string{"schema.registry.owner": "streambus", "cleanup.policy": "compact"}
 	for topic, configs := range map[string]map[string]string{schemasTopic: owned, "renamed": owned, "validated": {"confluent.value.schema.validation": "true"}} {
-		filler, err := cli.CreateAndFill(t.Context(), cli.Target{Bootstrap: f.Addrs()}, topic, 1, -1, configs)
+		filler, err := operations.CreateAndFill(t.Context(), operations.Target{Bootstrap: f.Addrs()}, topic, 1, -1, configs)
 		check(t, err)
 		check(t, filler.Write(t.Context(), record), filler.Close(t.Context()))
 	}

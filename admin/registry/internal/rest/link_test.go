@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/internal/testing/testwait"
 )
@@ -17,13 +17,13 @@ func TestOneWaySwitchLeavesOneRegistry(t *testing.T) {
 	source := start(t, embedded.Options{})
 	standby := start(t, embedded.Options{})
 	source.run("POST /subjects/kept/versions {$int} => 200")
-	target := cli.Target{Bootstrap: standby.Addrs()}
-	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Mode: "standby", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
+	target := operations.Target{Bootstrap: standby.Addrs()}
+	_, err := operations.AskLink(t.Context(), target, operations.LinkRequest{Op: "create", Mode: "standby", Name: "move", Source: &operations.LinkAccess{Bootstrap: source.Addrs()}})
 	check(t, err)
 	awaitSwitch := func(force bool, want string) {
 		t.Helper()
 		testwait.NoError(t, func() error {
-			resp, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "switch", Name: "move", MaxLag: 1000, HoldMillis: 10_000, Force: force})
+			resp, err := operations.AskLink(t.Context(), target, operations.LinkRequest{Op: "switch", Name: "move", MaxLag: 1000, HoldMillis: 10_000, Force: force})
 			if got := fmt.Sprint(resp, err); (err == nil) != force || !strings.Contains(got, want) {
 				return fmt.Errorf("switch: %s, want %q", got, want)
 			}
@@ -55,11 +55,11 @@ func TestOneWaySwitchLeavesOneRegistry(t *testing.T) {
 func TestSwitchFindsRegistryWithoutTopic(t *testing.T) {
 	source := start(t, embedded.Options{})
 	standby := start(t, embedded.Options{})
-	target := cli.Target{Bootstrap: standby.Addrs()}
-	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Mode: "standby", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
+	target := operations.Target{Bootstrap: standby.Addrs()}
+	_, err := operations.AskLink(t.Context(), target, operations.LinkRequest{Op: "create", Mode: "standby", Name: "move", Source: &operations.LinkAccess{Bootstrap: source.Addrs()}})
 	check(t, err)
 	trySwitch := func() error {
-		_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "switch", Name: "move", MaxLag: 1000, HoldMillis: 10_000})
+		_, err := operations.AskLink(t.Context(), target, operations.LinkRequest{Op: "switch", Name: "move", MaxLag: 1000, HoldMillis: 10_000})
 		return err
 	}
 	testwait.Until(t, "the switch asks for a release", func() bool { return strings.Contains(fmt.Sprint(trySwitch()), "schema release") })

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/schema/client"
 )
 
@@ -98,16 +99,16 @@ func (s Text) WriteTable(w io.Writer) error {
 	lines := strings.Split(strings.TrimSuffix(s.Text, "\n"), "\n")
 	if cli.IsTerminal(w) {
 		for i, line := range lines {
-			lines[i] = cli.EscapeControl(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "  "))
+			lines[i] = operations.EscapeControl(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "  "))
 		}
 	}
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
 }
 
-// CheckSubjectName rejects a name that has cli.NameProblems, unless the subject exists.
+// CheckSubjectName rejects a name that has operations.NameProblems, unless the subject exists.
 func CheckSubjectName(ctx context.Context, c *client.Client, subject string) error {
-	problem := cli.SubjectProblems(subject).Err()
+	problem := operations.SubjectProblems(subject).Err()
 	if problem == nil {
 		return nil
 	}
@@ -201,7 +202,7 @@ func Delete(ctx context.Context, c *client.Client, subject, version string, perm
 	case version == "":
 		err = c.Do(ctx, http.MethodDelete, client.Path("subjects", subject)+query, nil, &d.Versions)
 	case version == "latest" && permanent:
-		err = &cli.UsageError{Err: errors.New("--permanent needs a version number, not latest")}
+		err = &operations.UsageError{Err: errors.New("--permanent needs a version number, not latest")}
 	default:
 		err = c.Do(ctx, http.MethodDelete, client.Path("subjects", subject, "versions", version)+query, nil, &d.Versions[0])
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 )
 
 // verifyConsistency runs `streambus cluster verify`. It also fails if a background check has ever reported a difference, even one that
@@ -15,9 +16,9 @@ func (r *run) verifyConsistency() {
 	r.await(check, func() error {
 		ctx, cancel := context.WithTimeout(r.t.Context(), *waitTimeout)
 		defer cancel()
-		var to cli.Target
+		var to operations.Target
 		to.Bootstrap = r.addrs
-		report, err := cli.VerifyReplicas(ctx, to, cli.VerifyReplicasOptions{})
+		report, err := operations.VerifyReplicas(ctx, to, operations.VerifyReplicasOptions{})
 		if difference := r.difference.Load(); difference != nil {
 			r.failf(check, "%s", *difference)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/objstore/timeline"
 )
@@ -95,10 +95,10 @@ func (r *run) verifyUploadIsRejected(p *partition) {
 }
 
 func (r *run) takeOverFrom(clone *site) {
-	var to cli.Target
+	var to operations.Target
 	to.Bootstrap = r.addrs
 	r.await("the original takes over", func() error {
-		_, err := cli.ForkTimeline(r.t.Context(), to, cli.ForkTimelineOptions{TakeOver: true})
+		_, err := operations.ForkTimeline(r.t.Context(), to, operations.ForkTimelineOptions{TakeOver: true})
 		return err
 	})
 	for _, id := range nodeIDs {

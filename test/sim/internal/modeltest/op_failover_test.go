@@ -1,7 +1,7 @@
 package modeltest
 
 import (
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/migration/link/wire"
 )
 
@@ -43,14 +43,16 @@ func (op *failOver) apply(r *run) {
 	*r = *promoted
 
 	r.restartAll(r.site)
-	r.awaitLink("link is promoted", r.site, "leading", func(wire.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "promote"} })
+	r.awaitLink("link is promoted", r.site, "leading", func(wire.LinkStatus) operations.LinkRequest { return operations.LinkRequest{Op: "promote"} })
 	r.createInternalTopics()
 	r.restartProducers()
 	r.promoteTables(r.link.standby)
 	op.grow(r, "p", "q")
 
 	r.restartAll(r.link.standby)
-	r.awaitLink("old cluster follows", r.link.standby, "following", func(wire.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "switch", DryRun: true} })
+	r.awaitLink("old cluster follows", r.link.standby, "following", func(wire.LinkStatus) operations.LinkRequest {
+		return operations.LinkRequest{Op: "switch", DryRun: true}
+	})
 	r.switchToStandby()
 	r.site, r.link = r.link.standby, &link{standby: r.site, paired: true}
 	r.await("TOPIC.lost is deleted", func() error { return r.deleteStaleMirrors(r.client, wire.LinkStatus{}) })

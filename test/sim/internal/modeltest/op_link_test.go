@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/admin/cli"
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/migration/link/wire"
 )
 
@@ -23,18 +23,18 @@ type link struct {
 }
 
 // linkCommand runs a `streambus link` command. All its errors are retriable.
-func (r *run) linkCommand(s *site, req cli.LinkRequest) (*cli.LinkAnswer, error) {
+func (r *run) linkCommand(s *site, req operations.LinkRequest) (*operations.LinkAnswer, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), *waitTimeout)
 	defer cancel()
 	if req.Op != "describe" {
 		req.Name = "model"
 	}
-	var to cli.Target
+	var to operations.Target
 	to.Timeout = *waitTimeout
 	for _, id := range s.liveNodes() {
 		to.Bootstrap = append(to.Bootstrap, s.addrs[id-1])
 	}
-	resp, err := cli.AskLink(ctx, to, req)
+	resp, err := operations.AskLink(ctx, to, req)
 	if err != nil {
 		r.log.Info("link command failed", "error", err)
 		time.Sleep(200 * time.Millisecond)
@@ -44,9 +44,9 @@ func (r *run) linkCommand(s *site, req cli.LinkRequest) (*cli.LinkAnswer, error)
 }
 
 // awaitLink calls step until the link is in the wanted state, which is empty for no link. A failed command may have taken effect.
-func (r *run) awaitLink(check string, s *site, want string, step func(wire.LinkStatus) cli.LinkRequest) {
+func (r *run) awaitLink(check string, s *site, want string, step func(wire.LinkStatus) operations.LinkRequest) {
 	r.must(check, retryFor(2**waitTimeout, func() error {
-		resp, err := r.linkCommand(s, cli.LinkRequest{Op: "describe", Partitions: true})
+		resp, err := r.linkCommand(s, operations.LinkRequest{Op: "describe", Partitions: true})
 		if err != nil {
 			return err
 		}
@@ -77,17 +77,17 @@ func (op *startLink) apply(r *run) {
 }
 
 func (r *run) createLink(standby *site, paired bool) {
-	req := cli.LinkRequest{Op: "create", Mode: "standby", Source: &cli.LinkAccess{Bootstrap: r.addrs}, Settings: cli.LinkSettings{From: r.addrs}}
+	req := operations.LinkRequest{Op: "create", Mode: "standby", Source: &operations.LinkAccess{Bootstrap: r.addrs}, Settings: operations.LinkSettings{From: r.addrs}}
 	if paired {
 		req.Mode = ""
-		req.Back = &cli.LinkAccess{Bootstrap: standby.addrs}
+		req.Back = &operations.LinkAccess{Bootstrap: standby.addrs}
 	}
-	r.awaitLink("link is created", standby, "following", func(wire.LinkStatus) cli.LinkRequest { return req })
+	r.awaitLink("link is created", standby, "following", func(wire.LinkStatus) operations.LinkRequest { return req })
 	r.link = &link{standby: standby, paired: paired}
 }
 
 func (r *run) deleteLink(s *site) {
-	r.awaitLink("link is deleted", s, "", func(wire.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "delete"} })
+	r.awaitLink("link is deleted", s, "", func(wire.LinkStatus) operations.LinkRequest { return operations.LinkRequest{Op: "delete"} })
 }
 
 // dropLink destroys the standby, if there is one.
@@ -179,10 +179,10 @@ func (r *run) switchToStandby() {
 	operator := newClient(r.link.standby.addrs)
 	operator.id = "streambus"
 	defer operator.close()
-	r.awaitLink("link switches", r.link.standby, "leading", func(status wire.LinkStatus) cli.LinkRequest {
+	r.awaitLink("link switches", r.link.standby, "leading", func(status wire.LinkStatus) operations.LinkRequest {
 		r.await("stale mirrors are deleted", func() error { return r.deleteStaleMirrors(operator, status) })
 		// The plan's group members never leave the source. Force skips no check of the copy.
-		return cli.LinkRequest{Op: "switch", MaxLag: 100_000, HoldMillis: 10_000, Force: !r.link.paired}
+		return operations.LinkRequest{Op: "switch", MaxLag: 100_000, HoldMillis: 10_000, Force: !r.link.paired}
 	})
 }
 

@@ -11,9 +11,9 @@ type operation interface {
 	apply(r *run)
 }
 
-// operations lists the operations on a single cluster. A seed enables a kind with the probability `enabled`, and picks among the enabled kinds by
+// basicOperations lists the operations on a single cluster. A seed enables a kind with the probability `enabled`, and picks among the enabled kinds by
 // weight. Leaving kinds out (swarm testing) reaches states that a uniform mix would repair or never build up.
-var operations = []operationKind{
+var basicOperations = []operationKind{
 	{prototype: &produce{}, enabled: 0.8, weight: 6},
 	{prototype: &produceIdempotent{}, enabled: 0.5, weight: 5},
 	{prototype: &resend{}, enabled: 0.5, weight: 2},
@@ -128,7 +128,7 @@ var (
 // hostOperations need the relay between the nodes, and access to their disks.
 var hostOperations = slices.Concat(livenessOperations, lateOperations, rejectionOperations, directoryOperations)
 
-var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
+var allOperations = slices.Concat(basicOperations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
 	flushOperations, uncleanOperations, disklessOperations, hostOperations,
 	[]operationKind{{prototype: &dedicateControllers{}}, {prototype: &useDiskless{}}})
 

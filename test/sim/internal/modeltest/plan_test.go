@@ -137,7 +137,7 @@ func generatePlan(seed uint64) plan {
 	if hasDiskless(seed) {
 		g.topics = 2 // so that transactions and groups span both kinds of topic
 	}
-	kinds := g.enable(operations)
+	kinds := g.enable(basicOperations)
 	var p plan
 	for i := range g.topics {
 		create := &createTopic{}

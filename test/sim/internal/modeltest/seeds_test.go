@@ -58,7 +58,7 @@ func TestFixedSeeds(t *testing.T) {
 			testPlan(t, p, *checkMemory && seed == fixedSeeds[0])
 		})
 	}
-	for _, k := range operations {
+	for _, k := range basicOperations {
 		if name := nameOf(k.prototype); !used[name] {
 			t.Errorf("no fixed seed contains %s: add one that does", name)
 		}
