@@ -18,9 +18,9 @@ var lines = map[string]int{
 	"admin/telemetry":                7,
 	"migration/link":                 7,
 	"admin/bench":                    7,
+	"admin/cli":                      7,
 	"broker":                         6,
 	"backup":                         6,
-	"admin/cli":                      7,
 	"admin/operations":               6,
 	"coordinator":                    5,
 	"coordinator/txns/markerchannel": 5,
@@ -101,21 +101,27 @@ var outside = map[string]string{
 	"internal/testing/selecttests":  "the Makefile runs it",
 }
 
-// forbidden are edges that the lines would allow, with the reason why they are broken rules all the same.
-var forbidden = []struct{ from, to, reason string }{
-	{"log", "internal/config", "the engine takes an Options struct; node maps configuration to it, so the engine can be used and tested without any"},
-	{"broker/internal/fetchsession", "controller", "a session outlives its client, so it must not keep a metadata image"},
-	{"admin/cli", "broker", "the admin commands speak only the Kafka protocol, so that they work on Apache Kafka too"},
-	{"admin/cli", "partition", "the admin commands speak only the Kafka protocol"},
-	{"admin/cli", "log", "the admin commands speak only the Kafka protocol"},
-	{"admin/cli", "controller", "the admin commands speak only the Kafka protocol"},
-	{"migration/link", "admin/cli", "messages that both need belong in migration/link/wire"},
-	{"admin/telemetry", "admin/cli", "servers do not depend on the command line"},
-	{"node/internal", "admin/cli", "servers do not depend on the command line"},
-	{"admin/bench", "broker", "the load driver is a client of any broker"},
-	{"admin/bench", "partition", "the load driver is a client of any broker"},
-	{"admin/bench", "log", "the load driver is a client of any broker"},
-	{"admin/bench", "controller", "the load driver is a client of any broker"},
+// servers are the entries of lines that make up a node's data and metadata paths. controller/balance and controller/topicconfig are not
+// among them: they only compute placements and check properties, which clients do too.
+var servers = []string{
+	"admin/registry", "backup", "broker", "partition", "partition/replication", "partition/interbroker", "log", "controller", "controller/quorum",
+}
+
+// forbidden are edges that the lines would allow, with the reason why they are broken rules all the same. from includes all subpackages.
+// to has entries of lines, which include the subpackages that have no entry of their own.
+var forbidden = []struct {
+	from   string
+	to     []string
+	reason string
+}{
+	{"log", []string{"internal/config"}, "the engine takes an Options struct; node maps configuration to it, so the engine can be used and tested without any"},
+	{"broker/internal/fetchsession", []string{"controller"}, "a session outlives its client, so it must not keep a metadata image"},
+	{"admin/operations", servers, "the operations speak only the Kafka protocol, so that they work on Apache Kafka too"},
+	{"admin/cli", servers, "the commands speak only the Kafka protocol, so that they work on Apache Kafka too"},
+	{"admin/bench", servers, "the load driver is a client of any broker"},
+	{"migration/link", []string{"admin/operations"}, "messages that both need belong in migration/link/wire"},
+	{"admin/telemetry", []string{"admin/operations"}, "servers do not depend on their clients"},
+	{"node/internal", []string{"admin/operations"}, "servers do not depend on their clients"},
 }
 
 // within reports whether pkg is parent or one of its subpackages.
@@ -174,8 +180,32 @@ func checkEdge(t *testing.T, s source, from string, fromLine int, to string) {
 		t.Errorf("%s: %s (line %d) imports %s (line %d): a package imports only lower lines", s.path, from, fromLine, to, toLine)
 	}
 	for _, f := range forbidden {
-		if within(s.pkg, f.from) && within(to, f.to) && to != "controller/balance" && to != "controller/topicconfig" {
+		if within(s.pkg, f.from) && slices.Contains(f.to, toFamily) {
 			t.Errorf("%s: %s imports %s: %s", s.path, from, to, f.reason)
+		}
+	}
+}
+
+func TestForbiddenEdgesNameEntriesOfLines(t *testing.T) {
+	for _, f := range forbidden {
+		for _, to := range f.to {
+			if _, ok := lines[to]; !ok {
+				t.Errorf("the edge from %s to %s forbids nothing, because %s has no entry in lines", f.from, to, to)
+			}
+		}
+	}
+}
+
+// TestOnlyCommandsImportTerminalCode also covers the packages that are outside the lines.
+func TestOnlyCommandsImportTerminalCode(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test || within(s.pkg, "cmd") || within(s.pkg, "admin/cli") {
+			continue
+		}
+		for _, im := range s.imports() {
+			if within(im, module+"/admin/cli") {
+				t.Errorf("%s imports %s, which is the terminal's code: move what both need to admin/operations", s.path, im)
+			}
 		}
 	}
 }
