@@ -155,7 +155,7 @@ using = go run ./internal/testing/selecttests using $(1) $$(go list $(2) | sed "
 SLOW = ./admin/internal/amplification ./cmd/streambus ./controller/quorum ./iceberg/... ./internal/disk/pebbledb ./migration/link ./log ./node \
   ./node/internal/clustertest ./node/internal/ownership ./node/internal/replicacheck/compare ./node/internal/uptimetest ./test/sim/... ./migration/kafkaimport/disk ./objstore/tier/remotelog
 # or have wall-clock timeouts that a busy machine can exceed.
-SLOW += ./admin/internal/budget ./admin/bench ./test/bench/... ./admin/cli/...
+SLOW += ./admin/internal/budget ./admin/bench ./test/bench/... ./admin/cli/... ./admin/operations/...
 
 # $(call packages,PATTERNS,EXCEPT) lists the packages that match PATTERNS but not EXCEPT. WITH_RACE=1 also leaves the concurrent packages
 # to `make race`, so that continuous integration runs each test once.
