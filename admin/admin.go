@@ -9,6 +9,7 @@
 //   - internal/fetches charges the records that are fetched for HTTP clients before they are decoded.
 //   - internal/icebergrest is the read-only Iceberg REST catalog.
 //   - internal/readcursor encodes the position of a Read stream.
+//   - internal/recordsearch merges the partitions of a topic for Search.
 //   - internal/plans records which of the console's plans have been applied.
 //   - internal/profiles serves the runtime's profiles.
 //   - internal/amplification is a test that fills the fields of every HTTP route, and checks memory and CPU.

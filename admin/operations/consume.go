@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/admin/internal/delivery"
+	"github.com/streambus/streambus/internal/text/timetext"
 )
 
 // ReadOptions specify which records to read.
@@ -62,24 +63,14 @@ type RecordSink interface {
 func ReadRecords(ctx context.Context, t Target, o ReadOptions, to RecordSink) (_ ConsumeSummary, err error) {
 	ctx, t, finish := watchLogin(ctx, t)
 	defer func() { err = finish(err) }()
-	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
-	if err != nil {
-		return ConsumeSummary{}, err
-	}
-	listCtx, cancel := context.WithTimeout(ctx, t.timeout())
-	spans, times, err := resolve(listCtx, client, o)
-	cancel()
-	done()
+	spans, times, err := t.resolveSpans(ctx, o)
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
 	o.selectTimes(times)
 	resolved := maps.Clone(spans)
 	if o.Began != nil {
-		ranges := make(map[int32]OffsetRange, len(spans))
-		for p, s := range spans {
-			ranges[p] = OffsetRange{s.start, s.end}
-		}
+		ranges := rangesOf(spans)
 		o.Began(ranges)
 		for p, s := range spans {
 			spans[p] = span{ranges[p].Start, s.end}
@@ -92,6 +83,32 @@ func ReadRecords(ctx context.Context, t Target, o ReadOptions, to RecordSink) (_
 		}
 	}
 	return readSpans(ctx, t, o, spans, to)
+}
+
+// ResolveRanges returns the offsets that ReadRecords would read now, also the empty ranges, and the timestamps that select records among
+// them if o ends at a time.
+func ResolveRanges(ctx context.Context, t Target, o ReadOptions) (map[int32]OffsetRange, *timetext.Range, error) {
+	spans, times, err := t.resolveSpans(ctx, o)
+	return rangesOf(spans), times, err
+}
+
+func (t Target) resolveSpans(ctx context.Context, o ReadOptions) (map[int32]span, *timetext.Range, error) {
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
+	if err != nil {
+		return nil, nil, err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	return resolve(ctx, client, o)
+}
+
+func rangesOf(spans map[int32]span) map[int32]OffsetRange {
+	ranges := make(map[int32]OffsetRange, len(spans))
+	for p, s := range spans {
+		ranges[p] = OffsetRange{s.start, s.end}
+	}
+	return ranges
 }
 
 func readSpans(ctx context.Context, t Target, o ReadOptions, spans map[int32]span, to RecordSink) (ConsumeSummary, error) {

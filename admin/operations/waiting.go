@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,6 +48,20 @@ func waitingIn(p *kmsg.ListOffsetsResponseTopicPartition) *WaitingRecords {
 
 func (d *TopicDescription) Delayed() bool {
 	return config.DeliveryDelay(d.Configs) > 0 || slices.ContainsFunc(d.Partitions, func(p PartitionDescription) bool { return p.Waiting != nil })
+}
+
+// DeliveryDelay returns the delay that is set on a topic, or 0 if its configs cannot be read.
+func DeliveryDelay(ctx context.Context, t Target, topic string) time.Duration {
+	client, done, err := t.open(ctx)
+	if err != nil {
+		return 0
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	list := TopicDescriptions{{Name: topic}}
+	addConfigs(ctx, t.requestor(client), list)
+	return config.DeliveryDelay(list[0].Configs)
 }
 
 // addDelayed adds the waiting records of the topics whose configs have a delay or are unknown.

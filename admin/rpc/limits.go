@@ -40,7 +40,7 @@ func (c limitChecker) Receive(msg any) error {
 		return nil // recordToWrite checks these without reflection
 	case *v1.ProduceRequest:
 		return checkKnownFields(m.ProtoReflect())
-	case *v1.ReadRequest, *v1.ConsumeRequest:
+	case *v1.ReadRequest, *v1.SearchRequest, *v1.ConsumeRequest:
 		c.request.NextMessage() // a stream must not keep the memory for decoding
 	case interface{ GetFilter() string }:
 		if len(m.GetFilter()) > maxFilterBytes {

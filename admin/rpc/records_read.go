@@ -26,7 +26,7 @@ var errCountReached = errors.New("enough records")
 
 // Read implements v1.RecordServiceHandler.
 func (s recordService) Read(ctx context.Context, req *v1.ReadRequest, stream v1.RecordServiceReadServerStream) error {
-	return s.read(ctx, req, singleRecords{stream})
+	return s.read(ctx, req, singleRecords{stream.Send})
 }
 
 // readSender builds and sends the messages of a read stream.
@@ -39,17 +39,17 @@ type readSender interface {
 
 // singleRecords sends a message for each record.
 type singleRecords struct {
-	stream v1.RecordServiceReadServerStream
+	send func(*v1.ReadResponse) error
 }
 
 func (s singleRecords) record(r *kgo.Record) error {
-	return s.stream.Send(&v1.ReadResponse{Record: recordMessage(r)})
+	return s.send(&v1.ReadResponse{Record: recordMessage(r)})
 }
 
 func (singleRecords) sendBuffered() error { return nil }
 
 func (s singleRecords) progress(p *v1.ReadProgress) error {
-	return s.stream.Send(&v1.ReadResponse{Progress: p})
+	return s.send(&v1.ReadResponse{Progress: p})
 }
 
 func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSender) error {
@@ -66,13 +66,10 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 	}
 	o := operations.NewReadOptions(req.Topic)
 	o.Partitions, o.UntilEnd, o.ReadCommitted = selection[0].Partitions, !req.Follow, req.ReadCommitted
-	r := &readStream{ctx: ctx, out: out, filter: filter, maxMatches: req.Count, lastProgress: time.Now()}
+	r := s.newReadStream(ctx, filter, out)
+	r.maxMatches = req.Count
 	if err := r.setRange(req, &o); err != nil {
 		return err
-	}
-	if len(filter) > 0 && s.s.NewDecoder != nil {
-		decode := s.s.NewDecoder(ctx)
-		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
 	}
 	r.setWarningHeader()
 	var partitions int32
@@ -90,6 +87,15 @@ func (s recordService) read(ctx context.Context, req *v1.ReadRequest, out readSe
 		}
 	}
 	return r.run(req, o)
+}
+
+func (s recordService) newReadStream(ctx context.Context, filter recordfilter.Filter, out readSender) *readStream {
+	r := &readStream{ctx: ctx, out: out, filter: filter, lastProgress: time.Now()}
+	if len(filter) > 0 && s.s.NewDecoder != nil {
+		decode := s.s.NewDecoder(ctx)
+		r.decode = func(key bool) ([][]byte, error) { return decode(r.current, key) }
+	}
+	return r
 }
 
 // begin receives the ranges to read, and may raise their starts.

@@ -72,7 +72,7 @@ func records(v *visit) error {
 	v.recordCommands(request, v.Schemas != nil && problem == nil && len(s.rows) > 0 && !withoutSchema)
 	if missing := unavailablePartitions(t, request.Partitions); len(missing) > 0 {
 		found.addLine("caution", link{"The records of these partitions are missing, because no leader responds: " + shortened(ids(missing), shortValue), ""})
-	} else if s.Incomplete {
+	} else if s.partial {
 		found.addLine("caution", link{"Partitions that had no leader when this search began are missing. Select Apply to include them.", ""})
 	}
 	if len(request.Ranges) > 0 {
@@ -92,7 +92,7 @@ func records(v *visit) error {
 	}
 	if cursor != "" {
 		found.Table.First = topicPage(name, s.listQuery(""))
-		found.addLine("faint", link{"The first " + plural(int(s.Found)-len(s.rows), "row") + " of this search are on earlier pages.", ""})
+		found.addLine("faint", link{"The first " + plural(int(s.state.Found)-len(s.rows), "row") + " of this search are on earlier pages.", ""})
 	}
 	return nil
 }
@@ -194,15 +194,14 @@ func recordPage(topic string, partition int32, offset int64) string {
 // row is a record without the bytes that the page doesn't show.
 type row struct {
 	*v1.Record
-	key     sortKey
 	cells   []cell // nil until it is rendered
 	problem error  // of decoding it with its schemas
 }
 
 // newRow copies the start of a record, whose message shares its bytes with the fetched batch. Only a whole key or value can be decoded,
 // so a long one is rendered at once.
-func (s *search) newRow(record *v1.Record, key sortKey) row {
-	r := row{Record: record, key: key}
+func (s *search) newRow(record *v1.Record) row {
+	r := row{Record: record}
 	if max(len(record.Key), len(record.Value)) > longValue {
 		ctx, cancel := context.WithTimeout(s.ctx, schemaTimeout)
 		defer cancel()

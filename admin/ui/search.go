@@ -3,7 +3,6 @@ package ui
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/internal/readcursor"
 	"github.com/streambus/streambus/admin/operations"
-	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
@@ -30,50 +28,27 @@ const withoutOffline = " · without the partitions that were offline when the se
 
 var isolationLevels = []string{"read_uncommitted", "read_committed"}
 
-// search finds one page of records. search_merge.go explains how.
+// partialMark ends the cursor in the links of a search that lacks partitions. The API's cursors never end so.
+const partialMark = ".partial"
+
+// search builds one page of records from a call of Search.
 type search struct {
 	call
 	caveats
-	searchCursor
 	v           *visit
 	ctx         context.Context // of the current call
 	selection   *v1.ReadRequest
+	count       int // rows of a page
 	oldestFirst bool
-	delay       time.Duration // that the topic adds to timestamps in lookups
-	selectable  bool          // rows have checkboxes that select records for replay
+	selectable  bool // rows have checkboxes that select records for replay
 	decoder     recordDecoder
 	columns     fieldColumns
+	partial     bool   // partitions were offline when the search began
 	tail        string // the query that follows the topic from the search's end offsets, if the search has just begun there
 
-	wanted            int // rows that the page still lacks
-	rows, candidates  []row
-	admitted          int64           // candidates of the last window
-	unread, postponed ranges          // postponed contains the matches that did not fit on the page
-	reached           map[int32]int64 // see sortKey
-}
-
-// searchCursor is the position after a row, on any node. Found counts the rows so far, and Incomplete means that partitions were offline.
-type searchCursor struct {
-	readcursor.Cursor
-	total int64 // offsets of the whole search
-	last  sortKey
-}
-
-const cursorSuffix = "%d.%d.%d.%d"
-
-func (c *searchCursor) encode() string {
-	return c.Cursor.String() + "." + fmt.Sprintf(cursorSuffix, c.total, c.last.time, c.last.partition, c.last.offset)
-}
-
-func (c *searchCursor) decode(text string, t *v1.TopicDescription) error {
-	text, suffix, _ := strings.Cut(text, ".")
-	cursor, err := readcursor.Parse(text)
-	_, suffixErr := fmt.Sscanf(suffix, cursorSuffix, &c.total, &c.last.time, &c.last.partition, &c.last.offset)
-	if err != nil || suffixErr != nil || cursor.Topic != readcursor.TopicChecksum(t.Id) {
-		return invalid("cursor: it is malformed, or the topic was deleted and created again: repeat the search")
-	}
-	c.Cursor = *cursor
-	return nil
+	state            *v1.SearchProgress // the last one; nil before the first
+	report           func() error       // called after each change of state
+	rows, candidates []row              // the settled and the provisional part of the list
 }
 
 // selection reads the fields that select records for a search, its tail, its export and its replay. It returns the request even with an error.
@@ -136,8 +111,8 @@ func (s *search) listQuery(cursor string, pairs ...string) string {
 	return buildURL("", s.query(append(pairs, "order", s.v.get("order"), "columns", s.v.get("columns"), "isolation", s.v.get("isolation"))...)...)
 }
 
-func (v *visit) newSearch(selection *v1.ReadRequest, wanted int) *search {
-	return &search{v: v, selection: selection, wanted: wanted, decoder: newRecordDecoder(v.Schemas), unread: ranges{}, postponed: ranges{}, reached: map[int32]int64{}}
+func (v *visit) newSearch(selection *v1.ReadRequest, count int) *search {
+	return &search{v: v, selection: selection, count: count, decoder: newRecordDecoder(v.Schemas)}
 }
 
 // searchFor builds a search from the form. It returns the search even with an error.
@@ -154,77 +129,102 @@ func (v *visit) searchFor(topic string) (*search, error) {
 	return s, cmp.Or(err, columnsErr)
 }
 
-// begin continues at a cursor. Without one, it fixes the offsets of the search in the partitions that have a leader.
-func (s *search) begin(ctx context.Context, t *v1.TopicDescription, cursor string) error {
-	s.delay = config.DeliveryDelay(t.Configs)
-	if cursor != "" {
-		if err := s.decode(cursor, t); err != nil {
-			return err
-		}
-		s.unread = s.Ranges
-		s.wanted -= int(s.Found % pageSize)
-		return nil
-	}
+// run continues at a cursor. Without one, it searches the partitions that have a leader. It calls report after each step, beginning
+// with the lookup of the offsets.
+func (s *search) run(ctx context.Context, t *v1.TopicDescription, cursor string, report func() error) error {
 	r := s.selection
-	s.Topic = readcursor.TopicChecksum(t.Id)
-	partitions := r.Partitions
-	if offline := unavailablePartitions(t, r.Partitions); len(offline) > 0 && len(r.Ranges) == 0 {
-		s.Incomplete = true
-		for _, p := range t.Partitions {
-			if len(r.Partitions) == 0 && !slices.Contains(offline, p.Partition) {
-				partitions = append(partitions, p.Partition)
-			}
-		}
+	request := &v1.SearchRequest{
+		Topic: r.Topic, Partitions: r.Partitions, From: r.From, Until: r.Until, Ranges: r.Ranges, Filter: r.Filter, ReadCommitted: r.ReadCommitted,
+		Count: int32(s.count),
+	}
+	if s.oldestFirst {
+		request.Order = "oldest"
+	}
+	request.Cursor, s.partial = strings.CutSuffix(cursor, partialMark)
+	if offline := unavailablePartitions(t, r.Partitions); cursor == "" && len(offline) > 0 && len(r.Ranges) == 0 {
+		s.partial = true
 		if len(offline) == len(t.Partitions) || len(r.Partitions) > 0 {
+			s.state = &v1.SearchProgress{}
 			return nil
 		}
-	}
-	// The tail's start is needed where the search's range is empty. It is looked up first, so that no record falls between the two.
-	tail := readcursor.Cursor{Topic: s.Topic, Fixed: s.Incomplete}
-	var err error
-	if !s.oldestFirst && r.Until == "" && len(r.Ranges) == 0 {
-		tail.Ranges, _, err = s.v.resolve(ctx, &v1.ReadRequest{Topic: r.Topic, Partitions: partitions, From: "latest", Follow: true, ReadCommitted: r.ReadCommitted})
-		if err != nil {
-			return err
+		for _, p := range t.Partitions {
+			if !slices.Contains(offline, p.Partition) {
+				request.Partitions = append(request.Partitions, p.Partition)
+			}
 		}
 	}
-	s.unread, s.Times, err = s.v.resolve(ctx, &v1.ReadRequest{
-		Topic: r.Topic, Partitions: partitions, From: r.From, Until: r.Until, Ranges: r.Ranges, ReadCommitted: r.ReadCommitted,
-	})
-	s.total = offsetCount(s.unread)
-	if tail.Ranges != nil {
-		for p, span := range s.unread {
-			tail.Advance(p, span.End, 0)
-		}
-		s.tail = s.listQuery(tail.String(), "follow", "true")
+	s.ctx = ctx
+	s.request = request
+	s.report = report
+	return s.v.Server.Call(ctx, v1.RecordServiceSearchProcedure, nil, s)
+}
+
+// Send implements connect.ServerStream.
+func (s *search) Send(msg any) error {
+	m := msg.(*v1.SearchResponse)
+	settled := int(s.state.GetSettled())
+	if m.Progress == nil {
+		s.insert(m.Record, int(m.GetRank())-settled, int(s.state.Limit)-settled)
+		return nil
 	}
-	if strings.HasPrefix(r.From, "-") && !s.Incomplete {
-		s.pinOffsets()
+	n := int(m.Progress.Settled) - settled
+	s.rows = append(s.rows, s.candidates[:n]...)
+	s.candidates = s.candidates[n:]
+	s.state = m.Progress
+	s.note(m.Progress)
+	if err := s.setTail(m.Progress.FollowCursor); err != nil {
+		return err
 	}
-	return err
+	if strings.HasPrefix(s.selection.From, "-") && !s.partial && len(m.Progress.Ranges) > 0 && m.Progress.TotalOffsets > 0 {
+		s.pinOffsets(m.Progress.Ranges)
+	}
+	return s.report()
+}
+
+// insert makes a record a candidate, and keeps up to limit of them.
+func (s *search) insert(record *v1.Record, at, limit int) {
+	s.candidates = slices.Insert(s.candidates, at, s.newRow(record))
+	s.candidates = s.candidates[:min(len(s.candidates), limit)]
+}
+
+// setTail offers a live tail if the API has a cursor for it. The tail of a partial search does not wait for the missing partitions.
+func (s *search) setTail(followCursor string) error {
+	if followCursor == "" {
+		return nil
+	}
+	tail, err := readcursor.Parse(followCursor)
+	if err != nil {
+		return err
+	}
+	tail.Fixed = s.partial
+	s.tail = s.listQuery(tail.String(), "follow", "true")
+	return nil
 }
 
 // pinOffsets replaces a start that counts back from the end with the offsets of the search, if they fit into a URL beside a cursor.
 // Otherwise its export and its replay would count back again, and take other records than the listed ones.
-func (s *search) pinOffsets() {
+func (s *search) pinOffsets(at []string) {
 	r := s.selection
-	at := s.Times.AppendTo(operations.FormatRanges(s.unread))
-	if len(s.unread) > 0 && len(buildURL("", "at", strings.Join(at, ","))) <= maxRangesBytes/2 {
+	if len(buildURL("", "at", strings.Join(at, ","))) <= maxRangesBytes/2 {
 		s.selection = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: at, Announce: true}
 	}
 }
 
-// runFor is run for a page, which shows what was found until a timeout.
+// runFor is run for a page, which shows what was found until a timeout. That begins once the offsets are known.
 func (s *search) runFor(t *v1.TopicDescription, cursor string, timeout time.Duration) error {
-	if err := s.begin(s.v.r.Context(), t, cursor); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(s.v.r.Context(), timeout)
+	ctx, cancel := context.WithCancel(s.v.r.Context())
 	defer cancel()
-	if err := s.run(ctx, func() error { return nil }); ctx.Err() == nil {
-		return err
+	var timer *time.Timer
+	err := s.run(ctx, t, cursor, func() error {
+		if timer == nil {
+			timer = time.AfterFunc(timeout, cancel)
+		}
+		return nil
+	})
+	if timer != nil && !timer.Stop() {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // progress is the state of a search or a live tail, for its page and its script.
@@ -238,12 +238,15 @@ type progress struct {
 }
 
 func (s *search) progress() progress {
-	s.Ranges = s.remaining()
-	scanned := s.total - offsetCount(s.unread)
-	p := progress{Share: 100, Runs: s.wanted > 0 && len(s.Ranges) > 0, Tail: s.tail, Warning: s.warning()}
-	if len(s.Ranges) > 0 {
-		p.Share = int(100 * scanned / max(s.total, 1))
-		cursor := s.encode()
+	state := s.state
+	done := state.Cursor == ""
+	p := progress{Share: 100, Runs: state.Settled < state.Limit && !done, Tail: s.tail, Warning: s.warning()}
+	if !done {
+		p.Share = int(100 * state.ScannedOffsets / max(state.TotalOffsets, 1))
+		cursor := state.Cursor
+		if s.partial {
+			cursor += partialMark
+		}
 		p.Next = s.listQuery(cursor)
 		if len(cursor) > maxRangesBytes && !p.Runs {
 			p.Next = ""
@@ -254,20 +257,20 @@ func (s *search) progress() progress {
 	if s.oldestFirst {
 		first = "First "
 	}
-	total := "up to " + plural(int(s.total), "record") // compaction and transaction markers leave offsets without one
-	switch all := s.selection.Filter == "" && s.Times == nil; {
-	case all && len(s.Ranges) == 0:
-		p.Text = plural(int(s.Found), "record")
-	case len(s.Ranges) == 0:
-		p.Text = "Scanned " + grouped(s.total) + ", matched " + grouped(s.Found)
+	total := "up to " + plural(int(state.TotalOffsets), "record") // compaction and transaction markers leave offsets without one
+	switch all := s.selection.Filter == "" && !state.SelectsTimes; {
+	case all && done:
+		p.Text = plural(int(state.Found), "record")
+	case done:
+		p.Text = "Scanned " + grouped(state.TotalOffsets) + ", matched " + grouped(state.Found)
 	case p.Runs:
-		p.Text = "Scanned " + grouped(scanned) + " of " + grouped(s.total) + ", matched " + grouped(s.Found+int64(len(s.candidates)))
+		p.Text = "Scanned " + grouped(state.ScannedOffsets) + " of " + grouped(state.TotalOffsets) + ", matched " + grouped(state.Found+int64(len(s.candidates)))
 	case all:
-		p.Text = first + grouped(s.Found) + " of " + total
+		p.Text = first + grouped(state.Found) + " of " + total
 	default:
-		p.Text = first + grouped(s.Found) + " matches in " + total
+		p.Text = first + grouped(state.Found) + " matches in " + total
 	}
-	if s.Incomplete {
+	if s.partial {
 		p.Text += withoutOffline
 	}
 	return p

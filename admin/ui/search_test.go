@@ -18,6 +18,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/recordsearch"
 	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/internal/text/timetext"
 )
@@ -26,13 +27,14 @@ const modelEpoch = 1_700_000_000_000
 
 var errInterrupted = errors.New("interrupted")
 
-// modelTopic serves Read from memory. A nil record is a gap, as compaction leaves one. A filter is a prefix of the value.
+// modelTopic serves Search from memory. A nil record is a gap, as compaction leaves one. A filter is a prefix of the value.
 type modelTopic struct {
 	v1.UnimplementedRecordServiceHandler
 	random     *rand.Rand
 	partitions [][]*v1.Record
 	failures   float64 // the probability that a window fails midway
 	scanned    int
+	filter     string // of the current search
 }
 
 func (m *modelTopic) add(partition int, timestamp int64, value string) {
@@ -68,11 +70,18 @@ func matches(r *v1.Record, filter string, times *timetext.Range) bool {
 	return r != nil && strings.HasPrefix(string(r.Value), filter) && times.Contains(r.GetTimestamp())
 }
 
-func (m *modelTopic) Read(_ context.Context, request *v1.ReadRequest, stream v1.RecordServiceReadServerStream) error {
+func (m *modelTopic) Search(ctx context.Context, request *v1.SearchRequest, stream v1.RecordServiceSearchServerStream) error {
+	m.filter = request.Filter
+	return recordsearch.Run(ctx, request, recordsearch.Topic{Source: m}, stream.Send)
+}
+
+func (m *modelTopic) Resolve(_ context.Context, request *v1.ReadRequest) (ranges, *timetext.Range, error) {
 	spans, times := m.selected(request)
-	if request.Announce {
-		return stream.Send(&v1.ReadResponse{Progress: &v1.ReadProgress{Remaining: times.AppendTo(operations.FormatRanges(spans))}})
-	}
+	return spans, times, nil
+}
+
+func (m *modelTopic) Scan(_ context.Context, offsets ranges, times *timetext.Range, send func(*v1.ReadResponse) error) error {
+	spans := maps.Clone(offsets)
 	failsAfter := int64(-1)
 	if m.random.Float64() < m.failures {
 		failsAfter = m.random.Int64N(offsetCount(spans))
@@ -83,13 +92,13 @@ func (m *modelTopic) Read(_ context.Context, request *v1.ReadRequest, stream v1.
 		}
 		p := slices.Sorted(maps.Keys(spans))[m.random.IntN(len(spans))]
 		m.scanned++
-		if r := m.partitions[p][spans[p].Start]; matches(r, request.Filter, times) {
-			if err := stream.Send(&v1.ReadResponse{Record: r}); err != nil {
+		if r := m.partitions[p][spans[p].Start]; matches(r, m.filter, times) {
+			if err := send(&v1.ReadResponse{Record: r}); err != nil {
 				return err
 			}
 		}
 		spans[p] = operations.OffsetRange{Start: spans[p].Start + 1, End: spans[p].End}
-		maps.DeleteFunc(spans, isEmptyRange)
+		maps.DeleteFunc(spans, func(_ int32, span operations.OffsetRange) bool { return span.Start >= span.End })
 	}
 	return nil
 }
@@ -224,19 +233,15 @@ func TestSearchBeforeTimeHasProvisionalRowsAtOnce(t *testing.T) {
 	v1.RegisterRecordServiceHandler(server, m)
 	v := &visit{console: &console{Options{Server: server}}, r: httptest.NewRequest("GET", "/", nil)}
 	s := v.newSearch(&v1.ReadRequest{Until: timetext.Format(time.UnixMilli(modelEpoch + 5000))}, pageSize)
-	err := cmp.Or(s.begin(t.Context(), &v1.TopicDescription{}, ""), s.run(t.Context(), func() error { return errInterrupted }))
+	err := s.run(t.Context(), &v1.TopicDescription{}, "", func() error {
+		if s.state.ScannedOffsets == 0 {
+			return nil
+		}
+		return errInterrupted // after the first window
+	})
 	rows, _ := s.tableRows()
 	if !errors.Is(err, errInterrupted) || len(rows) != 1+pageSize || !strings.HasPrefix(rows[0][0].Text, "Provisional") || rows[1][2].Text != "0:5000" {
 		t.Errorf("%v: %.300s", err, fmt.Sprint(rows))
-	}
-}
-
-func TestCursorOfAnotherTopicIsRejected(t *testing.T) {
-	var c searchCursor
-	for _, text := range []string{c.encode(), "x", c.Cursor.String()} {
-		if err := c.decode(text, &v1.TopicDescription{Id: "recreated"}); err == nil {
-			t.Errorf("%s is accepted", text)
-		}
 	}
 }
 

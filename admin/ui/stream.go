@@ -68,20 +68,25 @@ func (s *search) stream(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.begin(ctx, t, s.v.get("cursor")); err != nil {
-		return err
-	}
 	var sent time.Time
+	begun := false
 	send := func() error {
 		sent = time.Now()
 		return s.send(update{progress: s.progress()})
 	}
-	err = s.run(ctx, func() error {
+	err = s.run(ctx, t, s.v.get("cursor"), func() error {
+		if !begun { // an update without rows would clear the provisional ones of the page
+			begun = true
+			return nil
+		}
 		if time.Since(sent) < updateInterval {
 			return nil
 		}
 		return send()
 	})
+	if s.state == nil {
+		return err
+	}
 	return cmp.Or(err, send())
 }
 
@@ -113,7 +118,6 @@ func (s *search) follow(ctx context.Context) error {
 		Topic: r.Topic, Partitions: r.Partitions, Filter: r.Filter, ReadCommitted: r.ReadCommitted, From: "latest", Cursor: s.v.get("cursor"), Follow: true, Announce: true,
 	}
 	s.ctx = ctx
-	s.wanted = followedRows
 	t := &liveTail{list: s, sent: time.Now(), leaders: leaderCheck{v: s.v, request: request}}
 	t.request = request
 	defer t.leaders.calls.wait()
@@ -126,7 +130,7 @@ func (t *liveTail) Send(msg any) (err error) {
 	if m.Progress == nil {
 		t.received++
 		t.advance(m.Record)
-		t.list.admit(m.Record)
+		t.admit(m.Record)
 		return nil
 	}
 	first := t.cursor == nil
@@ -142,6 +146,16 @@ func (t *liveTail) Send(msg any) (err error) {
 		t.leaders.request = &v1.ReadRequest{Topic: t.list.selection.Topic, Partitions: slices.Collect(maps.Keys(t.cursor.Ranges))}
 	}
 	return t.flush()
+}
+
+// admit keeps a record if it is among the newest of this interval.
+func (t *liveTail) admit(record *v1.Record) {
+	at, _ := slices.BinarySearchFunc(t.list.candidates, record, func(a row, b *v1.Record) int {
+		return cmp.Or(cmp.Compare(b.GetTimestamp(), a.GetTimestamp()), cmp.Compare(a.GetPartition(), b.GetPartition()), cmp.Compare(b.GetOffset(), a.GetOffset()))
+	})
+	if at < followedRows {
+		t.list.insert(record, at, followedRows)
+	}
 }
 
 func (t *liveTail) flush() error {

@@ -117,6 +117,7 @@ func TestClientsThatDoNotRead(t *testing.T) {
 		"REGISTRY GET /schemas":                               400,
 		"ADMIN GET /v1/topics/compressed/records":             64,
 		"ADMIN GET /v1/topics/tiny/batches":                   64,
+		"ADMIN GET /v1/topics/compressed/records:search":      64,
 		"ADMIN GET /topics/compressed/records/0/0?whole=true": 64,
 	} {
 		t.Run(target, func(t *testing.T) {

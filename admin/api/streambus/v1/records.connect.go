@@ -27,6 +27,8 @@ const (
 const (
 	// RecordServiceReadProcedure is the procedure name of the RecordService's Read RPC.
 	RecordServiceReadProcedure = "/streambus.v1.RecordService/Read"
+	// RecordServiceSearchProcedure is the procedure name of the RecordService's Search RPC.
+	RecordServiceSearchProcedure = "/streambus.v1.RecordService/Search"
 	// RecordServiceProduceProcedure is the procedure name of the RecordService's Produce RPC.
 	RecordServiceProduceProcedure = "/streambus.v1.RecordService/Produce"
 	// RecordServiceProduceStreamProcedure is the procedure name of the RecordService's ProduceStream
@@ -52,6 +54,14 @@ var (
 			StreamType:       connect.StreamTypeServer,
 			Schema:           File_streambus_v1_records_proto.Services().ByName("RecordService").Methods().ByName("Read"),
 			Procedure:        RecordServiceReadProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
+		}
+	})
+	recordServiceSearchSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeServer,
+			Schema:           File_streambus_v1_records_proto.Services().ByName("RecordService").Methods().ByName("Search"),
+			Procedure:        RecordServiceSearchProcedure,
 			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
@@ -104,6 +114,8 @@ var (
 type RecordServiceClient interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest) (RecordServiceReadClientStream, error)
+	// Search returns a page of the records of all partitions as one list, the newest or the oldest first.
+	Search(context.Context, *SearchRequest) (RecordServiceSearchClientStream, error)
 	// Produce writes records and responds when all are acknowledged or have failed. The call fails if no record is acknowledged.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
 	// ProduceStream writes a stream of records and acknowledges each, possibly out of order. If any has failed, it ends with an error that counts them.
@@ -141,6 +153,26 @@ func (s RecordServiceReadClientStream) Receive() (*ReadResponse, error) {
 // Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
 // stream abandoned before io.EOF.
 func (s RecordServiceReadClientStream) Close() error {
+	return s.stream.Close()
+}
+
+// RecordServiceSearchClientStream is the client stream for the RecordService's Search RPC.
+type RecordServiceSearchClientStream struct {
+	stream connect.ClientStream
+}
+
+// Receive returns the next response message from the server.
+func (s RecordServiceSearchClientStream) Receive() (*SearchResponse, error) {
+	var res SearchResponse
+	if err := s.stream.Receive(&res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
+// stream abandoned before io.EOF.
+func (s RecordServiceSearchClientStream) Close() error {
 	return s.stream.Close()
 }
 
@@ -279,6 +311,8 @@ func (s RecordServiceConsumeClientStream) Close() error {
 type RecordServiceHandler interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest, RecordServiceReadServerStream) error
+	// Search returns a page of the records of all partitions as one list, the newest or the oldest first.
+	Search(context.Context, *SearchRequest, RecordServiceSearchServerStream) error
 	// Produce writes records and responds when all are acknowledged or have failed. The call fails if no record is acknowledged.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
 	// ProduceStream writes a stream of records and acknowledges each, possibly out of order. If any has failed, it ends with an error that counts them.
@@ -299,6 +333,7 @@ func RegisterRecordServiceHandler(server *connect.Server, svc RecordServiceHandl
 	adapter := recordServiceHandler{svc: svc}
 	server.Register(
 		connect.Method{Spec: recordServiceReadSpec(), Handler: adapter.read},
+		connect.Method{Spec: recordServiceSearchSpec(), Handler: adapter.search},
 		connect.Method{Spec: recordServiceProduceSpec(), Handler: adapter.produce},
 		connect.Method{Spec: recordServiceProduceStreamSpec(), Handler: adapter.produceStream},
 		connect.Method{Spec: recordServiceReadBatchesSpec(), Handler: adapter.readBatches},
@@ -320,6 +355,21 @@ func (s RecordServiceReadServerStream) SendHeaders() error {
 
 // Send sends a response message to the client.
 func (s RecordServiceReadServerStream) Send(res *ReadResponse) error {
+	return s.stream.Send(res)
+}
+
+// RecordServiceSearchServerStream is the server stream for the RecordService's Search RPC.
+type RecordServiceSearchServerStream struct {
+	stream connect.ServerStream
+}
+
+// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
+func (s RecordServiceSearchServerStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a response message to the client.
+func (s RecordServiceSearchServerStream) Send(res *SearchResponse) error {
 	return s.stream.Send(res)
 }
 
@@ -420,6 +470,10 @@ func (UnimplementedRecordServiceHandler) Read(context.Context, *ReadRequest, Rec
 	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Read is not implemented")
 }
 
+func (UnimplementedRecordServiceHandler) Search(context.Context, *SearchRequest, RecordServiceSearchServerStream) error {
+	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Search is not implemented")
+}
+
 func (UnimplementedRecordServiceHandler) Produce(context.Context, *ProduceRequest) (*ProduceResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Produce is not implemented")
 }
@@ -454,6 +508,14 @@ func (c *recordServiceClient) Read(ctx context.Context, req *ReadRequest) (Recor
 		return RecordServiceReadClientStream{}, err
 	}
 	return RecordServiceReadClientStream{stream: stream}, nil
+}
+
+func (c *recordServiceClient) Search(ctx context.Context, req *SearchRequest) (RecordServiceSearchClientStream, error) {
+	stream, err := c.client.CallServerStream(ctx, recordServiceSearchSpec(), req)
+	if err != nil {
+		return RecordServiceSearchClientStream{}, err
+	}
+	return RecordServiceSearchClientStream{stream: stream}, nil
 }
 
 func (c *recordServiceClient) Produce(ctx context.Context, req *ProduceRequest) (*ProduceResponse, error) {
@@ -512,6 +574,14 @@ func (h recordServiceHandler) read(ctx context.Context, _ connect.Spec, stream c
 		return err
 	}
 	return h.svc.Read(ctx, &req, RecordServiceReadServerStream{stream: stream})
+}
+
+func (h recordServiceHandler) search(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req SearchRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	return h.svc.Search(ctx, &req, RecordServiceSearchServerStream{stream: stream})
 }
 
 func (h recordServiceHandler) produce(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {

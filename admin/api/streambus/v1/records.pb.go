@@ -626,6 +626,342 @@ func (x *SkippedOffsets) GetMessage() string {
 	return ""
 }
 
+// SearchRequest selects records like ReadRequest, among the offsets that exist when the search begins.
+type SearchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Empty: all.
+	Partitions []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// As in ReadRequest, like until, ranges, filter and read_committed.
+	From          string   `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	Until         string   `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
+	Ranges        []string `protobuf:"bytes,5,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	Filter        string   `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
+	ReadCommitted bool     `protobuf:"varint,7,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
+	// newest (the default) sorts by timestamp. oldest keeps each partition in offset order, and takes the partition whose next match is the oldest.
+	Order string `protobuf:"bytes,8,opt,name=order,proto3" json:"order,omitempty"`
+	// The records of a page: 100 by default, and at most 1,000.
+	Count int32 `protobuf:"varint,9,opt,name=count,proto3" json:"count,omitempty"`
+	// Continues a search, on any node: repeat its request with the last cursor. The stream returns the rest of that page, or else the next page.
+	Cursor        string `protobuf:"bytes,10,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchRequest) Reset() {
+	*x = SearchRequest{}
+	mi := &file_streambus_v1_records_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchRequest) ProtoMessage() {}
+
+func (x *SearchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchRequest.ProtoReflect.Descriptor instead.
+func (*SearchRequest) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SearchRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SearchRequest) GetPartitions() []int32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *SearchRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *SearchRequest) GetUntil() string {
+	if x != nil {
+		return x.Until
+	}
+	return ""
+}
+
+func (x *SearchRequest) GetRanges() []string {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *SearchRequest) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *SearchRequest) GetReadCommitted() bool {
+	if x != nil {
+		return x.ReadCommitted
+	}
+	return false
+}
+
+func (x *SearchRequest) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
+}
+
+func (x *SearchRequest) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *SearchRequest) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+// SearchResponse has either a record or progress. The client builds the stream's list: it inserts each record at its rank, and drops the
+// entries beyond the limit. The server sends a record as soon as it is among the best so far, and does not keep it.
+type SearchResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Record *Record                `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	// The index of the record in the list at this moment; the first is 0.
+	Rank *int32 `protobuf:"varint,2,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
+	// Sent first, after each step, and last, also before an error.
+	Progress      *SearchProgress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchResponse) Reset() {
+	*x = SearchResponse{}
+	mi := &file_streambus_v1_records_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchResponse) ProtoMessage() {}
+
+func (x *SearchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchResponse.ProtoReflect.Descriptor instead.
+func (*SearchResponse) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SearchResponse) GetRecord() *Record {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *SearchResponse) GetRank() int32 {
+	if x != nil && x.Rank != nil {
+		return *x.Rank
+	}
+	return 0
+}
+
+func (x *SearchResponse) GetProgress() *SearchProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// SearchProgress reports how much of the list is final.
+type SearchProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The longest that the list of this stream gets.
+	Limit int32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The number of leading entries that no unread record can precede. The others are provisional.
+	Settled int32 `protobuf:"varint,2,opt,name=settled,proto3" json:"settled,omitempty"`
+	// The settled records of this stream and of those that it continues.
+	Found int64 `protobuf:"varint,3,opt,name=found,proto3" json:"found,omitempty"`
+	// The position after the settled records. Empty: no record remains.
+	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// The offsets of the whole search, and those of them that need no further scan for this page.
+	TotalOffsets   int64 `protobuf:"varint,5,opt,name=total_offsets,json=totalOffsets,proto3" json:"total_offsets,omitempty"`
+	ScannedOffsets int64 `protobuf:"varint,6,opt,name=scanned_offsets,json=scannedOffsets,proto3" json:"scanned_offsets,omitempty"`
+	// In the first message of a search: the offsets and timestamps that it covers, as ranges in ReadRequest.
+	Ranges []string `protobuf:"bytes,7,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// In the first message of a search for the newest without until and ranges: a cursor for Read with follow, which returns the later records.
+	FollowCursor string `protobuf:"bytes,8,opt,name=follow_cursor,json=followCursor,proto3" json:"follow_cursor,omitempty"`
+	// As in ReadProgress, like the next three fields, but only for this stream.
+	Undecoded     *int64          `protobuf:"varint,9,opt,name=undecoded,proto3,oneof" json:"undecoded,omitempty"`
+	DecodeError   *string         `protobuf:"bytes,10,opt,name=decode_error,json=decodeError,proto3,oneof" json:"decode_error,omitempty"`
+	Skipped       *SkippedOffsets `protobuf:"bytes,11,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	FilterWarning *string         `protobuf:"bytes,12,opt,name=filter_warning,json=filterWarning,proto3,oneof" json:"filter_warning,omitempty"`
+	// The search compares the timestamp of each record with a range, so not every offset matches, even without a filter.
+	SelectsTimes  bool `protobuf:"varint,13,opt,name=selects_times,json=selectsTimes,proto3" json:"selects_times,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchProgress) Reset() {
+	*x = SearchProgress{}
+	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchProgress) ProtoMessage() {}
+
+func (x *SearchProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchProgress.ProtoReflect.Descriptor instead.
+func (*SearchProgress) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SearchProgress) GetLimit() int32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *SearchProgress) GetSettled() int32 {
+	if x != nil {
+		return x.Settled
+	}
+	return 0
+}
+
+func (x *SearchProgress) GetFound() int64 {
+	if x != nil {
+		return x.Found
+	}
+	return 0
+}
+
+func (x *SearchProgress) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *SearchProgress) GetTotalOffsets() int64 {
+	if x != nil {
+		return x.TotalOffsets
+	}
+	return 0
+}
+
+func (x *SearchProgress) GetScannedOffsets() int64 {
+	if x != nil {
+		return x.ScannedOffsets
+	}
+	return 0
+}
+
+func (x *SearchProgress) GetRanges() []string {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *SearchProgress) GetFollowCursor() string {
+	if x != nil {
+		return x.FollowCursor
+	}
+	return ""
+}
+
+func (x *SearchProgress) GetUndecoded() int64 {
+	if x != nil && x.Undecoded != nil {
+		return *x.Undecoded
+	}
+	return 0
+}
+
+func (x *SearchProgress) GetDecodeError() string {
+	if x != nil && x.DecodeError != nil {
+		return *x.DecodeError
+	}
+	return ""
+}
+
+func (x *SearchProgress) GetSkipped() *SkippedOffsets {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+func (x *SearchProgress) GetFilterWarning() string {
+	if x != nil && x.FilterWarning != nil {
+		return *x.FilterWarning
+	}
+	return ""
+}
+
+func (x *SearchProgress) GetSelectsTimes() bool {
+	if x != nil {
+		return x.SelectsTimes
+	}
+	return false
+}
+
 type ProduceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For records that don't name a topic.
@@ -638,7 +974,7 @@ type ProduceRequest struct {
 
 func (x *ProduceRequest) Reset() {
 	*x = ProduceRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[6]
+	mi := &file_streambus_v1_records_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +986,7 @@ func (x *ProduceRequest) String() string {
 func (*ProduceRequest) ProtoMessage() {}
 
 func (x *ProduceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[6]
+	mi := &file_streambus_v1_records_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +999,7 @@ func (x *ProduceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceRequest.ProtoReflect.Descriptor instead.
 func (*ProduceRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProduceRequest) GetTopic() string {
@@ -690,7 +1026,7 @@ type ProduceResponse struct {
 
 func (x *ProduceResponse) Reset() {
 	*x = ProduceResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[7]
+	mi := &file_streambus_v1_records_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +1038,7 @@ func (x *ProduceResponse) String() string {
 func (*ProduceResponse) ProtoMessage() {}
 
 func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[7]
+	mi := &file_streambus_v1_records_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +1051,7 @@ func (x *ProduceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProduceResponse.ProtoReflect.Descriptor instead.
 func (*ProduceResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProduceResponse) GetRecords() []*Acknowledgement {
@@ -742,7 +1078,7 @@ type Acknowledgement struct {
 
 func (x *Acknowledgement) Reset() {
 	*x = Acknowledgement{}
-	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	mi := &file_streambus_v1_records_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +1090,7 @@ func (x *Acknowledgement) String() string {
 func (*Acknowledgement) ProtoMessage() {}
 
 func (x *Acknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	mi := &file_streambus_v1_records_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +1103,7 @@ func (x *Acknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledgement.ProtoReflect.Descriptor instead.
 func (*Acknowledgement) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Acknowledgement) GetNumber() int64 {
@@ -826,7 +1162,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	mi := &file_streambus_v1_records_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +1174,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	mi := &file_streambus_v1_records_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +1187,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Batch) GetTopic() string {
@@ -892,7 +1228,7 @@ type BatchRecord struct {
 
 func (x *BatchRecord) Reset() {
 	*x = BatchRecord{}
-	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	mi := &file_streambus_v1_records_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +1240,7 @@ func (x *BatchRecord) String() string {
 func (*BatchRecord) ProtoMessage() {}
 
 func (x *BatchRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	mi := &file_streambus_v1_records_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +1253,7 @@ func (x *BatchRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchRecord.ProtoReflect.Descriptor instead.
 func (*BatchRecord) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BatchRecord) GetOffset() int64 {
@@ -967,7 +1303,7 @@ type ReadBatchesResponse struct {
 
 func (x *ReadBatchesResponse) Reset() {
 	*x = ReadBatchesResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	mi := &file_streambus_v1_records_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1315,7 @@ func (x *ReadBatchesResponse) String() string {
 func (*ReadBatchesResponse) ProtoMessage() {}
 
 func (x *ReadBatchesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	mi := &file_streambus_v1_records_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1328,7 @@ func (x *ReadBatchesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadBatchesResponse.ProtoReflect.Descriptor instead.
 func (*ReadBatchesResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadBatchesResponse) GetBatch() *Batch {
@@ -1026,7 +1362,7 @@ type BatchAcknowledgement struct {
 
 func (x *BatchAcknowledgement) Reset() {
 	*x = BatchAcknowledgement{}
-	mi := &file_streambus_v1_records_proto_msgTypes[12]
+	mi := &file_streambus_v1_records_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1374,7 @@ func (x *BatchAcknowledgement) String() string {
 func (*BatchAcknowledgement) ProtoMessage() {}
 
 func (x *BatchAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[12]
+	mi := &file_streambus_v1_records_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1387,7 @@ func (x *BatchAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAcknowledgement.ProtoReflect.Descriptor instead.
 func (*BatchAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BatchAcknowledgement) GetNumber() int64 {
@@ -1119,7 +1455,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[13]
+	mi := &file_streambus_v1_records_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1467,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[13]
+	mi := &file_streambus_v1_records_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1480,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConsumeRequest) GetGroup() string {
@@ -1257,7 +1593,7 @@ type CommitOffset struct {
 
 func (x *CommitOffset) Reset() {
 	*x = CommitOffset{}
-	mi := &file_streambus_v1_records_proto_msgTypes[14]
+	mi := &file_streambus_v1_records_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1605,7 @@ func (x *CommitOffset) String() string {
 func (*CommitOffset) ProtoMessage() {}
 
 func (x *CommitOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[14]
+	mi := &file_streambus_v1_records_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1618,7 @@ func (x *CommitOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffset.ProtoReflect.Descriptor instead.
 func (*CommitOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CommitOffset) GetTopic() string {
@@ -1327,7 +1663,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[15]
+	mi := &file_streambus_v1_records_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1675,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[15]
+	mi := &file_streambus_v1_records_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1688,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConsumeResponse) GetRecord() *Record {
@@ -1413,7 +1749,7 @@ type PartitionOffsets struct {
 
 func (x *PartitionOffsets) Reset() {
 	*x = PartitionOffsets{}
-	mi := &file_streambus_v1_records_proto_msgTypes[16]
+	mi := &file_streambus_v1_records_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1761,7 @@ func (x *PartitionOffsets) String() string {
 func (*PartitionOffsets) ProtoMessage() {}
 
 func (x *PartitionOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[16]
+	mi := &file_streambus_v1_records_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1774,7 @@ func (x *PartitionOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionOffsets.ProtoReflect.Descriptor instead.
 func (*PartitionOffsets) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartitionOffsets) GetOffsets() []*CommitOffset {
@@ -1462,7 +1798,7 @@ type DeleteRecordsRequest struct {
 
 func (x *DeleteRecordsRequest) Reset() {
 	*x = DeleteRecordsRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[17]
+	mi := &file_streambus_v1_records_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1810,7 @@ func (x *DeleteRecordsRequest) String() string {
 func (*DeleteRecordsRequest) ProtoMessage() {}
 
 func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[17]
+	mi := &file_streambus_v1_records_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1823,7 @@ func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{17}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteRecordsRequest) GetTopic() string {
@@ -1530,7 +1866,7 @@ type DeleteRecordsResponse struct {
 
 func (x *DeleteRecordsResponse) Reset() {
 	*x = DeleteRecordsResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[18]
+	mi := &file_streambus_v1_records_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1878,7 @@ func (x *DeleteRecordsResponse) String() string {
 func (*DeleteRecordsResponse) ProtoMessage() {}
 
 func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[18]
+	mi := &file_streambus_v1_records_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1891,7 @@ func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{18}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteRecordsResponse) GetTopic() string {
@@ -1603,7 +1939,7 @@ type DeletedPartition struct {
 
 func (x *DeletedPartition) Reset() {
 	*x = DeletedPartition{}
-	mi := &file_streambus_v1_records_proto_msgTypes[19]
+	mi := &file_streambus_v1_records_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1951,7 @@ func (x *DeletedPartition) String() string {
 func (*DeletedPartition) ProtoMessage() {}
 
 func (x *DeletedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[19]
+	mi := &file_streambus_v1_records_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1964,7 @@ func (x *DeletedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedPartition.ProtoReflect.Descriptor instead.
 func (*DeletedPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{19}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeletedPartition) GetPartition() int32 {
@@ -1756,7 +2092,45 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x04from\x18\x03 \x01(\x03R\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\x03R\x02to\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
-	"\amessage\x18\x06 \x01(\tR\amessage\"V\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\"\x8a\x02\n" +
+	"\rSearchRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\x05R\n" +
+	"partitions\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\tR\x05until\x12\x16\n" +
+	"\x06ranges\x18\x05 \x03(\tR\x06ranges\x12\x16\n" +
+	"\x06filter\x18\x06 \x01(\tR\x06filter\x12%\n" +
+	"\x0eread_committed\x18\a \x01(\bR\rreadCommitted\x12\x14\n" +
+	"\x05order\x18\b \x01(\tR\x05order\x12\x14\n" +
+	"\x05count\x18\t \x01(\x05R\x05count\x12\x16\n" +
+	"\x06cursor\x18\n" +
+	" \x01(\tR\x06cursor\"\x9a\x01\n" +
+	"\x0eSearchResponse\x12,\n" +
+	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x12\x17\n" +
+	"\x04rank\x18\x02 \x01(\x05H\x00R\x04rank\x88\x01\x01\x128\n" +
+	"\bprogress\x18\x03 \x01(\v2\x1c.streambus.v1.SearchProgressR\bprogressB\a\n" +
+	"\x05_rank\"\xff\x03\n" +
+	"\x0eSearchProgress\x12\x14\n" +
+	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x18\n" +
+	"\asettled\x18\x02 \x01(\x05R\asettled\x12\x14\n" +
+	"\x05found\x18\x03 \x01(\x03R\x05found\x12\x16\n" +
+	"\x06cursor\x18\x04 \x01(\tR\x06cursor\x12#\n" +
+	"\rtotal_offsets\x18\x05 \x01(\x03R\ftotalOffsets\x12'\n" +
+	"\x0fscanned_offsets\x18\x06 \x01(\x03R\x0escannedOffsets\x12\x16\n" +
+	"\x06ranges\x18\a \x03(\tR\x06ranges\x12#\n" +
+	"\rfollow_cursor\x18\b \x01(\tR\ffollowCursor\x12!\n" +
+	"\tundecoded\x18\t \x01(\x03H\x00R\tundecoded\x88\x01\x01\x12&\n" +
+	"\fdecode_error\x18\n" +
+	" \x01(\tH\x01R\vdecodeError\x88\x01\x01\x126\n" +
+	"\askipped\x18\v \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askipped\x12*\n" +
+	"\x0efilter_warning\x18\f \x01(\tH\x02R\rfilterWarning\x88\x01\x01\x12#\n" +
+	"\rselects_times\x18\r \x01(\bR\fselectsTimesB\f\n" +
+	"\n" +
+	"_undecodedB\x0f\n" +
+	"\r_decode_errorB\x11\n" +
+	"\x0f_filter_warning\"V\n" +
 	"\x0eProduceRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\arecords\x18\x02 \x03(\v2\x14.streambus.v1.RecordR\arecords\"J\n" +
@@ -1850,9 +2224,10 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\awaiting\x18\a \x01(\x03H\x01R\awaiting\x88\x01\x01B\b\n" +
 	"\x06_errorB\n" +
 	"\n" +
-	"\b_waiting2\xb0\x04\n" +
+	"\b_waiting2\xfc\x04\n" +
 	"\rRecordService\x12D\n" +
-	"\x04Read\x12\x19.streambus.v1.ReadRequest\x1a\x1a.streambus.v1.ReadResponse\"\x03\x90\x02\x010\x01\x12F\n" +
+	"\x04Read\x12\x19.streambus.v1.ReadRequest\x1a\x1a.streambus.v1.ReadResponse\"\x03\x90\x02\x010\x01\x12J\n" +
+	"\x06Search\x12\x1b.streambus.v1.SearchRequest\x1a\x1c.streambus.v1.SearchResponse\"\x03\x90\x02\x010\x01\x12F\n" +
 	"\aProduce\x12\x1c.streambus.v1.ProduceRequest\x1a\x1d.streambus.v1.ProduceResponse\x12H\n" +
 	"\rProduceStream\x12\x14.streambus.v1.Record\x1a\x1d.streambus.v1.Acknowledgement(\x010\x01\x12R\n" +
 	"\vReadBatches\x12\x19.streambus.v1.ReadRequest\x1a!.streambus.v1.ReadBatchesResponse\"\x03\x90\x02\x010\x01\x12M\n" +
@@ -1874,7 +2249,7 @@ func file_streambus_v1_records_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_records_proto_rawDescData
 }
 
-var file_streambus_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_streambus_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_streambus_v1_records_proto_goTypes = []any{
 	(*Record)(nil),                // 0: streambus.v1.Record
 	(*Header)(nil),                // 1: streambus.v1.Header
@@ -1882,68 +2257,76 @@ var file_streambus_v1_records_proto_goTypes = []any{
 	(*ReadResponse)(nil),          // 3: streambus.v1.ReadResponse
 	(*ReadProgress)(nil),          // 4: streambus.v1.ReadProgress
 	(*SkippedOffsets)(nil),        // 5: streambus.v1.SkippedOffsets
-	(*ProduceRequest)(nil),        // 6: streambus.v1.ProduceRequest
-	(*ProduceResponse)(nil),       // 7: streambus.v1.ProduceResponse
-	(*Acknowledgement)(nil),       // 8: streambus.v1.Acknowledgement
-	(*Batch)(nil),                 // 9: streambus.v1.Batch
-	(*BatchRecord)(nil),           // 10: streambus.v1.BatchRecord
-	(*ReadBatchesResponse)(nil),   // 11: streambus.v1.ReadBatchesResponse
-	(*BatchAcknowledgement)(nil),  // 12: streambus.v1.BatchAcknowledgement
-	(*ConsumeRequest)(nil),        // 13: streambus.v1.ConsumeRequest
-	(*CommitOffset)(nil),          // 14: streambus.v1.CommitOffset
-	(*ConsumeResponse)(nil),       // 15: streambus.v1.ConsumeResponse
-	(*PartitionOffsets)(nil),      // 16: streambus.v1.PartitionOffsets
-	(*DeleteRecordsRequest)(nil),  // 17: streambus.v1.DeleteRecordsRequest
-	(*DeleteRecordsResponse)(nil), // 18: streambus.v1.DeleteRecordsResponse
-	(*DeletedPartition)(nil),      // 19: streambus.v1.DeletedPartition
-	nil,                           // 20: streambus.v1.DeleteRecordsRequest.OffsetsEntry
-	(*Error)(nil),                 // 21: streambus.v1.Error
+	(*SearchRequest)(nil),         // 6: streambus.v1.SearchRequest
+	(*SearchResponse)(nil),        // 7: streambus.v1.SearchResponse
+	(*SearchProgress)(nil),        // 8: streambus.v1.SearchProgress
+	(*ProduceRequest)(nil),        // 9: streambus.v1.ProduceRequest
+	(*ProduceResponse)(nil),       // 10: streambus.v1.ProduceResponse
+	(*Acknowledgement)(nil),       // 11: streambus.v1.Acknowledgement
+	(*Batch)(nil),                 // 12: streambus.v1.Batch
+	(*BatchRecord)(nil),           // 13: streambus.v1.BatchRecord
+	(*ReadBatchesResponse)(nil),   // 14: streambus.v1.ReadBatchesResponse
+	(*BatchAcknowledgement)(nil),  // 15: streambus.v1.BatchAcknowledgement
+	(*ConsumeRequest)(nil),        // 16: streambus.v1.ConsumeRequest
+	(*CommitOffset)(nil),          // 17: streambus.v1.CommitOffset
+	(*ConsumeResponse)(nil),       // 18: streambus.v1.ConsumeResponse
+	(*PartitionOffsets)(nil),      // 19: streambus.v1.PartitionOffsets
+	(*DeleteRecordsRequest)(nil),  // 20: streambus.v1.DeleteRecordsRequest
+	(*DeleteRecordsResponse)(nil), // 21: streambus.v1.DeleteRecordsResponse
+	(*DeletedPartition)(nil),      // 22: streambus.v1.DeletedPartition
+	nil,                           // 23: streambus.v1.DeleteRecordsRequest.OffsetsEntry
+	(*Error)(nil),                 // 24: streambus.v1.Error
 }
 var file_streambus_v1_records_proto_depIdxs = []int32{
 	1,  // 0: streambus.v1.Record.headers:type_name -> streambus.v1.Header
 	0,  // 1: streambus.v1.ReadResponse.record:type_name -> streambus.v1.Record
 	4,  // 2: streambus.v1.ReadResponse.progress:type_name -> streambus.v1.ReadProgress
 	5,  // 3: streambus.v1.ReadProgress.skipped:type_name -> streambus.v1.SkippedOffsets
-	0,  // 4: streambus.v1.ProduceRequest.records:type_name -> streambus.v1.Record
-	8,  // 5: streambus.v1.ProduceResponse.records:type_name -> streambus.v1.Acknowledgement
-	21, // 6: streambus.v1.Acknowledgement.error:type_name -> streambus.v1.Error
-	10, // 7: streambus.v1.Batch.records:type_name -> streambus.v1.BatchRecord
-	1,  // 8: streambus.v1.BatchRecord.headers:type_name -> streambus.v1.Header
-	9,  // 9: streambus.v1.ReadBatchesResponse.batch:type_name -> streambus.v1.Batch
-	4,  // 10: streambus.v1.ReadBatchesResponse.progress:type_name -> streambus.v1.ReadProgress
-	8,  // 11: streambus.v1.BatchAcknowledgement.failed:type_name -> streambus.v1.Acknowledgement
-	14, // 12: streambus.v1.ConsumeRequest.commit:type_name -> streambus.v1.CommitOffset
-	0,  // 13: streambus.v1.ConsumeResponse.record:type_name -> streambus.v1.Record
-	16, // 14: streambus.v1.ConsumeResponse.assigned:type_name -> streambus.v1.PartitionOffsets
-	16, // 15: streambus.v1.ConsumeResponse.revoking:type_name -> streambus.v1.PartitionOffsets
-	16, // 16: streambus.v1.ConsumeResponse.revoked:type_name -> streambus.v1.PartitionOffsets
-	16, // 17: streambus.v1.ConsumeResponse.committed:type_name -> streambus.v1.PartitionOffsets
-	5,  // 18: streambus.v1.ConsumeResponse.skipped:type_name -> streambus.v1.SkippedOffsets
-	14, // 19: streambus.v1.PartitionOffsets.offsets:type_name -> streambus.v1.CommitOffset
-	20, // 20: streambus.v1.DeleteRecordsRequest.offsets:type_name -> streambus.v1.DeleteRecordsRequest.OffsetsEntry
-	19, // 21: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
-	21, // 22: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
-	2,  // 23: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
-	6,  // 24: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
-	0,  // 25: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
-	2,  // 26: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
-	9,  // 27: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
-	13, // 28: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
-	17, // 29: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
-	13, // 30: streambus.v1.CursorService.Poll:input_type -> streambus.v1.ConsumeRequest
-	3,  // 31: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
-	7,  // 32: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
-	8,  // 33: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
-	11, // 34: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
-	12, // 35: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
-	15, // 36: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
-	18, // 37: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
-	15, // 38: streambus.v1.CursorService.Poll:output_type -> streambus.v1.ConsumeResponse
-	31, // [31:39] is the sub-list for method output_type
-	23, // [23:31] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	0,  // 4: streambus.v1.SearchResponse.record:type_name -> streambus.v1.Record
+	8,  // 5: streambus.v1.SearchResponse.progress:type_name -> streambus.v1.SearchProgress
+	5,  // 6: streambus.v1.SearchProgress.skipped:type_name -> streambus.v1.SkippedOffsets
+	0,  // 7: streambus.v1.ProduceRequest.records:type_name -> streambus.v1.Record
+	11, // 8: streambus.v1.ProduceResponse.records:type_name -> streambus.v1.Acknowledgement
+	24, // 9: streambus.v1.Acknowledgement.error:type_name -> streambus.v1.Error
+	13, // 10: streambus.v1.Batch.records:type_name -> streambus.v1.BatchRecord
+	1,  // 11: streambus.v1.BatchRecord.headers:type_name -> streambus.v1.Header
+	12, // 12: streambus.v1.ReadBatchesResponse.batch:type_name -> streambus.v1.Batch
+	4,  // 13: streambus.v1.ReadBatchesResponse.progress:type_name -> streambus.v1.ReadProgress
+	11, // 14: streambus.v1.BatchAcknowledgement.failed:type_name -> streambus.v1.Acknowledgement
+	17, // 15: streambus.v1.ConsumeRequest.commit:type_name -> streambus.v1.CommitOffset
+	0,  // 16: streambus.v1.ConsumeResponse.record:type_name -> streambus.v1.Record
+	19, // 17: streambus.v1.ConsumeResponse.assigned:type_name -> streambus.v1.PartitionOffsets
+	19, // 18: streambus.v1.ConsumeResponse.revoking:type_name -> streambus.v1.PartitionOffsets
+	19, // 19: streambus.v1.ConsumeResponse.revoked:type_name -> streambus.v1.PartitionOffsets
+	19, // 20: streambus.v1.ConsumeResponse.committed:type_name -> streambus.v1.PartitionOffsets
+	5,  // 21: streambus.v1.ConsumeResponse.skipped:type_name -> streambus.v1.SkippedOffsets
+	17, // 22: streambus.v1.PartitionOffsets.offsets:type_name -> streambus.v1.CommitOffset
+	23, // 23: streambus.v1.DeleteRecordsRequest.offsets:type_name -> streambus.v1.DeleteRecordsRequest.OffsetsEntry
+	22, // 24: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
+	24, // 25: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
+	2,  // 26: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
+	6,  // 27: streambus.v1.RecordService.Search:input_type -> streambus.v1.SearchRequest
+	9,  // 28: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
+	0,  // 29: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
+	2,  // 30: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
+	12, // 31: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
+	16, // 32: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
+	20, // 33: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
+	16, // 34: streambus.v1.CursorService.Poll:input_type -> streambus.v1.ConsumeRequest
+	3,  // 35: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
+	7,  // 36: streambus.v1.RecordService.Search:output_type -> streambus.v1.SearchResponse
+	10, // 37: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
+	11, // 38: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
+	14, // 39: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
+	15, // 40: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
+	18, // 41: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
+	21, // 42: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
+	18, // 43: streambus.v1.CursorService.Poll:output_type -> streambus.v1.ConsumeResponse
+	35, // [35:44] is the sub-list for method output_type
+	26, // [26:35] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_records_proto_init() }
@@ -1955,17 +2338,19 @@ func file_streambus_v1_records_proto_init() {
 	file_streambus_v1_records_proto_msgTypes[0].OneofWrappers = []any{}
 	file_streambus_v1_records_proto_msgTypes[1].OneofWrappers = []any{}
 	file_streambus_v1_records_proto_msgTypes[4].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[9].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[10].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[15].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[19].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[7].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[12].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[13].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[18].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_records_proto_rawDesc), len(file_streambus_v1_records_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1,4 +1,4 @@
-package ui
+package recordsearch
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 )
 
 // A search lists the matches within the offsets that existed when it began, in an order that depends only on these records. Kafka reads
-// only forwards, so the search reads windows of offsets from one end, and keeps the best matches as candidates. A candidate becomes a row
+// only forwards, so the search reads windows of offsets from one end, and keeps the best matches as candidates. A candidate is settled
 // once no unread record can precede it. Timestamps need not increase with offsets, so the two orders prove that differently:
 //
 //   - Newest first is sorted by timestamp. All offsets before the time index's result for a timestamp have older ones. A merge of the
@@ -22,12 +22,27 @@ import (
 //     timestamps of later offsets, so a sort would have to read the whole topic for every page.
 
 const (
+	minWindow    = 100                    // offsets
 	shortWindow  = 150 * time.Millisecond // a window that took less is followed by a much larger one
-	longWindow   = 400 * time.Millisecond // a slower one is followed by a smaller one, because matches appear only when it ends
+	longWindow   = 400 * time.Millisecond // a slower one is followed by a smaller one, because matches are settled only when it ends
 	windowGrowth = 8
 	maxWindow    = 1 << 40         // offsets
 	maxLookup    = 253402300799999 // the last millisecond that has a date
 )
+
+type recordPosition struct {
+	partition int32
+	offset    int64
+}
+
+// addTo extends the range of the record's partition to contain it.
+func (p recordPosition) addTo(within Ranges) {
+	span, ok := within[p.partition]
+	if !ok {
+		span.Start = p.offset
+	}
+	within[p.partition] = operations.OffsetRange{Start: min(span.Start, p.offset), End: max(span.End, p.offset+1)}
+}
 
 // sortKey is the place of a record in a search. For the oldest first, time is the highest timestamp of the partition's matches so far.
 type sortKey struct {
@@ -42,13 +57,13 @@ func (s *search) compare(a, b sortKey) int {
 	return cmp.Or(cmp.Compare(b.time, a.time), cmp.Compare(a.partition, b.partition), cmp.Compare(b.offset, a.offset))
 }
 
-// run reads until the page is full or no record remains. The cursor is valid whenever it calls report, and also after an error.
-func (s *search) run(ctx context.Context, report func() error) error {
+// run reads until the page is full or no record remains. The cursor is valid at any time, also after an error.
+func (s *search) run(ctx context.Context) error {
 	if err := s.seed(ctx); err != nil {
 		return err
 	}
-	for size := int64(pageSize); s.wanted > 0 && len(s.unread)+len(s.candidates) > 0; {
-		if size > pageSize && len(s.candidates) > 1 { // moves the cursor of a long search, which would otherwise resume at this candidate
+	for size := int64(minWindow); s.wanted > 0 && len(s.unread)+len(s.candidates) > 0; {
+		if size > minWindow && len(s.candidates) > 1 { // moves the cursor of a long search, which would otherwise resume at this candidate
 			if _, err := s.settle(ctx, 1); err != nil {
 				return err
 			}
@@ -62,16 +77,16 @@ func (s *search) run(ctx context.Context, report func() error) error {
 		}
 		window := s.window(needed, size)
 		began := time.Now()
-		if err := s.read(ctx, window); err != nil {
+		if err := s.read(ctx, window, s.note); err != nil {
 			return err
 		}
 		s.markRead(window)
 		if took := time.Since(began); took < shortWindow && 4*s.admitted < size {
 			size = max(size, min(offsetCount(window), maxWindow)*windowGrowth) // a window can be smaller than size
 		} else if took > longWindow {
-			size = max(size/2, pageSize)
+			size = max(size/2, minWindow)
 		}
-		if err := report(); err != nil {
+		if err := s.send(s.progress()); err != nil {
 			return err
 		}
 	}
@@ -84,25 +99,25 @@ func (s *search) seed(ctx context.Context) error {
 		return nil
 	}
 	newer, err := s.unreadSince(ctx, s.Times.End)
-	before := ranges{}
+	before := Ranges{}
 	for p, span := range newer {
 		if start := s.unread[p].Start; start < span.Start {
 			before[p] = operations.OffsetRange{Start: start, End: span.Start}
 		}
 	}
 	if len(before) > 0 {
-		err = s.read(ctx, s.window(before, windowGrowth*pageSize))
-		s.caveats = caveats{} // these offsets are read again
+		ignore := func(*v1.ReadProgress) error { return nil } // these offsets are read again
+		err = s.read(ctx, s.window(before, windowGrowth*minWindow), ignore)
 	}
 	return err
 }
 
-// settle makes rows of the first n candidates, or else returns the unread ranges in which a record may precede one of them.
-func (s *search) settle(ctx context.Context, n int) (needed ranges, err error) {
+// settle makes the first n candidates final, or else returns the unread ranges in which a record may precede one of them.
+func (s *search) settle(ctx context.Context, n int) (needed Ranges, err error) {
 	if n == 0 {
 		return s.unread, nil
 	}
-	last := s.candidates[n-1].key
+	last := s.candidates[n-1]
 	if s.oldestFirst {
 		needed = maps.Clone(s.unread)
 		maps.DeleteFunc(needed, func(p int32, span operations.OffsetRange) bool {
@@ -112,7 +127,7 @@ func (s *search) settle(ctx context.Context, n int) (needed ranges, err error) {
 		needed, err = s.unreadSince(ctx, last.time)
 	}
 	if err == nil && len(needed) == 0 {
-		s.rows = append(s.rows, s.candidates[:n]...)
+		s.settled += n
 		s.candidates = s.candidates[n:]
 		s.wanted -= n
 		s.Found += int64(n)
@@ -122,12 +137,12 @@ func (s *search) settle(ctx context.Context, n int) (needed ranges, err error) {
 }
 
 // unreadSince returns the parts of the unread ranges that may have this timestamp or a newer one.
-func (s *search) unreadSince(ctx context.Context, timestamp int64) (ranges, error) {
+func (s *search) unreadSince(ctx context.Context, timestamp int64) (Ranges, error) {
 	if timestamp <= 0 || len(s.unread) == 0 {
 		return s.unread, nil
 	}
-	from := timetext.Format(time.UnixMilli(min(min(timestamp, maxLookup)+s.delay.Milliseconds(), maxLookup)))
-	since, _, err := s.v.resolve(ctx, &v1.ReadRequest{Topic: s.selection.Topic, From: from, Partitions: slices.Collect(maps.Keys(s.unread))})
+	from := timetext.Format(time.UnixMilli(min(min(timestamp, maxLookup)+s.topic.Delay.Milliseconds(), maxLookup)))
+	since, _, err := s.topic.Resolve(ctx, &v1.ReadRequest{Topic: s.request.Topic, From: from, Partitions: slices.Collect(maps.Keys(s.unread))})
 	for p, span := range since {
 		since[p] = operations.OffsetRange{Start: max(span.Start, s.unread[p].Start), End: s.unread[p].End}
 	}
@@ -137,9 +152,16 @@ func (s *search) unreadSince(ctx context.Context, timestamp int64) (ranges, erro
 
 func isEmptyRange(_ int32, span operations.OffsetRange) bool { return span.Start >= span.End }
 
+func offsetCount(of Ranges) (n int64) {
+	for _, span := range of {
+		n += span.End - span.Start
+	}
+	return n
+}
+
 // window returns about size offsets, in equal parts from the end of each range at which the search begins.
-func (s *search) window(of ranges, size int64) ranges {
-	window := ranges{}
+func (s *search) window(of Ranges, size int64) Ranges {
+	window := Ranges{}
 	for p, span := range of {
 		step := min((size-1)/int64(len(of))+1, span.End-span.Start)
 		window[p] = operations.OffsetRange{Start: span.End - step, End: span.End}
@@ -150,7 +172,7 @@ func (s *search) window(of ranges, size int64) ranges {
 	return window
 }
 
-func (s *search) markRead(window ranges) {
+func (s *search) markRead(window Ranges) {
 	for p, span := range window {
 		if s.oldestFirst {
 			s.unread[p] = operations.OffsetRange{Start: span.End, End: s.unread[p].End}
@@ -161,56 +183,53 @@ func (s *search) markRead(window ranges) {
 	maps.DeleteFunc(s.unread, isEmptyRange)
 }
 
-func (s *search) read(ctx context.Context, window ranges) error {
-	r := s.selection
-	s.request = &v1.ReadRequest{Topic: r.Topic, Filter: r.Filter, ReadCommitted: r.ReadCommitted, Ranges: s.Times.AppendTo(operations.FormatRanges(window))}
-	s.ctx = ctx
+// read scans a window for candidates.
+func (s *search) read(ctx context.Context, window Ranges, note func(*v1.ReadProgress) error) error {
 	s.admitted = 0
 	s.undecodedBefore = s.undecoded
-	return s.v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, s)
+	return s.topic.Scan(ctx, window, s.Times, func(m *v1.ReadResponse) error {
+		if m.Progress != nil {
+			return note(m.Progress)
+		}
+		return s.admit(m.Record)
+	})
 }
 
-// Send implements connect.ServerStream.
-func (s *search) Send(msg any) error {
-	if m := msg.(*v1.ReadResponse); m.Progress != nil {
-		s.note(m.Progress)
-	} else {
-		s.admit(m.Record)
-	}
-	return nil
-}
-
-// admit makes a match a candidate, if it is among the best.
-func (s *search) admit(record *v1.Record) {
+// admit makes a match a candidate and sends it, if it is among the best.
+func (s *search) admit(record *v1.Record) error {
 	key := sortKey{record.GetTimestamp(), recordPosition{record.GetPartition(), record.GetOffset()}}
 	if s.oldestFirst {
 		key.time = max(key.time, s.reached[key.partition])
 		s.reached[key.partition] = key.time
 	} else if s.Found > 0 && s.compare(key, s.last) <= 0 {
-		return // it is listed already, but lies between offsets that are not
+		return nil // it is listed already, but lies between offsets that are not
 	}
-	at, known := slices.BinarySearchFunc(s.candidates, key, func(r row, key sortKey) int { return s.compare(r.key, key) })
+	at, known := slices.BinarySearchFunc(s.candidates, key, s.compare)
 	if at == s.wanted {
 		key.addTo(s.postponed)
-	} else if !known {
-		s.admitted++
-		s.candidates = slices.Insert(s.candidates, at, s.newRow(record, key))
+		return nil
 	}
+	if known {
+		return nil
+	}
+	s.admitted++
+	s.candidates = slices.Insert(s.candidates, at, key)
 	if len(s.candidates) > s.wanted {
-		s.candidates[s.wanted].key.addTo(s.postponed)
+		s.candidates[s.wanted].addTo(s.postponed)
 		s.candidates = s.candidates[:s.wanted]
 	}
+	return s.send(&v1.SearchResponse{Record: record, Rank: new(int32(s.settled + at))})
 }
 
-// remaining returns the ranges that contain all matches after the last row.
-func (s *search) remaining() ranges {
+// remaining returns the ranges that contain all matches after the last settled one.
+func (s *search) remaining() Ranges {
 	all := maps.Clone(s.unread)
 	for p, span := range s.postponed {
 		recordPosition{p, span.Start}.addTo(all)
 		recordPosition{p, span.End - 1}.addTo(all)
 	}
-	for _, r := range s.candidates {
-		r.key.addTo(all)
+	for _, key := range s.candidates {
+		key.addTo(all)
 	}
 	return all
 }

@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"strings"
 
@@ -45,49 +44,29 @@ func (s *scan) advance(past *v1.Record) {
 	s.remaining[past.GetPartition()] = operations.OffsetRange{Start: past.GetOffset() + 1, End: s.remaining[past.GetPartition()].End}
 }
 
-// rangeProbe is a scan that ends before its first record.
-type rangeProbe struct {
-	scan
-	cancel func()
-}
-
-// Send implements connect.ServerStream.
-func (p *rangeProbe) Send(msg any) error {
-	if p.initial == nil {
-		p.applyProgress(msg.(*v1.ReadResponse).Progress)
-	}
-	p.cancel()
-	return context.Canceled
-}
-
-// resolve returns the ranges that a request would read, except for the empty ones.
-func (v *visit) resolve(ctx context.Context, request *v1.ReadRequest) (ranges, *timetext.Range, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	request.Announce = true
-	p := &rangeProbe{cancel: cancel}
-	p.request = request
-	if err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, p); p.initial == nil {
-		return nil, nil, err
-	}
-	return p.initial, p.times, nil
-}
-
 // caveats are the reasons why a result may be incomplete.
 type caveats struct {
-	undecoded, undecodedBefore int64 // in all calls of Read, and in the earlier ones
-	decodeError                string
-	gap                        *v1.SkippedOffsets // the first
-	moreGaps                   bool
-	misread                    string // see ReadProgress.FilterWarning
+	undecoded   int64
+	decodeError string
+	gap         *v1.SkippedOffsets // the first
+	moreGaps    bool
+	misread     string // see ReadProgress.FilterWarning
 }
 
-func (c *caveats) note(p *v1.ReadProgress) {
-	c.undecoded = c.undecodedBefore + p.GetUndecoded()
+// caveatSource is the progress of Read or of Search.
+type caveatSource interface {
+	GetUndecoded() int64
+	GetDecodeError() string
+	GetFilterWarning() string
+	GetSkipped() *v1.SkippedOffsets
+}
+
+func (c *caveats) note(p caveatSource) {
+	c.undecoded = p.GetUndecoded()
 	c.decodeError = cmp.Or(c.decodeError, p.GetDecodeError())
 	c.misread = cmp.Or(p.GetFilterWarning(), c.misread)
-	c.moreGaps = c.moreGaps || (c.gap != nil && p.Skipped != nil)
-	c.gap = cmp.Or(c.gap, p.Skipped)
+	c.moreGaps = c.moreGaps || (c.gap != nil && p.GetSkipped() != nil)
+	c.gap = cmp.Or(c.gap, p.GetSkipped())
 }
 
 func (c *caveats) warning() string {
