@@ -132,6 +132,7 @@ func (s *search) note(p *v1.ReadProgress) error {
 	s.undecoded = s.undecodedBefore + p.GetUndecoded()
 	s.decodeError = cmp.Or(s.decodeError, p.DecodeError)
 	s.filterWarning = cmp.Or(p.FilterWarning, s.filterWarning)
+	s.Incomplete = s.Incomplete || p.GetIncomplete()
 	if p.Skipped == nil {
 		return nil
 	}
@@ -147,6 +148,9 @@ func (s *search) progress() *v1.SearchResponse {
 	}
 	if s.undecoded > 0 {
 		p.Undecoded = new(s.undecoded)
+	}
+	if s.Incomplete {
+		p.Incomplete = new(true)
 	}
 	s.Ranges = s.remaining()
 	if len(s.Ranges) > 0 {

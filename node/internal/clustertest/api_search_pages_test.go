@@ -17,10 +17,9 @@ import (
 )
 
 // searchPage builds a page as the manual describes it.
-func searchPage(t *testing.T, service v1.RecordServiceClient, request *v1.SearchRequest) (values []string, cursor string) {
+func searchPage(t *testing.T, service v1.RecordServiceClient, request *v1.SearchRequest) (values []string, last *v1.SearchProgress) {
 	t.Helper()
 	stream, err := service.Search(t.Context(), request)
-	var last *v1.SearchProgress
 	for err == nil {
 		var m *v1.SearchResponse
 		m, err = stream.Receive()
@@ -34,7 +33,7 @@ func searchPage(t *testing.T, service v1.RecordServiceClient, request *v1.Search
 	if !errors.Is(err, io.EOF) || int(last.Settled) != len(values) {
 		t.Fatalf("%v: %q, %v, %v", request, values, last, err)
 	}
-	return values, last.Cursor
+	return values, last
 }
 
 func TestAPISearchMergesPartitionsIntoPages(t *testing.T) {
@@ -63,12 +62,27 @@ func TestAPISearchMergesPartitionsIntoPages(t *testing.T) {
 			request.Count = 3
 			var pages []string
 			for len(pages) == 0 || (request.Cursor != "" && len(pages) < 10) {
-				var values []string
-				values, request.Cursor = searchPage(t, service, request)
+				values, last := searchPage(t, service, request)
+				request.Cursor = last.Cursor
+				if last.GetIncomplete() {
+					t.Errorf("%v: page %d is incomplete", request, len(pages))
+				}
 				pages = append(pages, strings.Join(values, ""))
 			}
 			if got := strings.Join(pages, " "); got != want {
 				t.Errorf("%v: the pages are %q, want %q", request, got, want)
+			}
+		}
+
+		request := &v1.SearchRequest{Topic: "orders", Order: "oldest", Count: 2}
+		_, last := searchPage(t, service, request)
+		u.must("POST /v1/topics/orders/records:delete", `{"offsets":{"0":2}}`)
+		for _, want := range []string{"56", "72"} {
+			request.Cursor = last.Cursor
+			var values []string
+			values, last = searchPage(t, service, request)
+			if got := strings.Join(values, ""); got != want || !last.GetIncomplete() {
+				t.Errorf("after the deletion of 4, got %q and %v, want %q and incomplete", got, last, want)
 			}
 		}
 	})

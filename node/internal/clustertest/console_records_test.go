@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testing/bubble"
 )
 
@@ -310,6 +311,7 @@ func TestLiveTailWarnsWhileAPartitionIsOffline(t *testing.T) {
 		nodes, disks, join := startThree(t, "admin.listener=127.0.0.1:0")
 		u := apiUser{t: t, address: nodes[1].AdminAddr()}
 		u.must("POST /v1/topics", `{"topic":"orders","partitions":3,"replicationFactor":1}`)
+		await(t, "the topic", nodes[1:], func(img *controller.Image) bool { return partitionOf(img, "orders") != nil })
 		steps := []func(){func() { stopNode(t, nodes[3]) }, func() { startNode(t, disks[3], "node.id=3", join) }, func() {}}
 		done := 0
 		deadline := time.Now().Add(2 * time.Minute)

@@ -836,7 +836,9 @@ type SearchProgress struct {
 	Skipped       *SkippedOffsets `protobuf:"bytes,11,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	FilterWarning *string         `protobuf:"bytes,12,opt,name=filter_warning,json=filterWarning,proto3,oneof" json:"filter_warning,omitempty"`
 	// The search compares the timestamp of each record with a range, so not every offset matches, even without a filter.
-	SelectsTimes  bool `protobuf:"varint,13,opt,name=selects_times,json=selectsTimes,proto3" json:"selects_times,omitempty"`
+	SelectsTimes bool `protobuf:"varint,13,opt,name=selects_times,json=selectsTimes,proto3" json:"selects_times,omitempty"`
+	// Offsets of the search were deleted or lost before this stream, or one that it continues, could read them.
+	Incomplete    *bool `protobuf:"varint,14,opt,name=incomplete,proto3,oneof" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -958,6 +960,13 @@ func (x *SearchProgress) GetFilterWarning() string {
 func (x *SearchProgress) GetSelectsTimes() bool {
 	if x != nil {
 		return x.SelectsTimes
+	}
+	return false
+}
+
+func (x *SearchProgress) GetIncomplete() bool {
+	if x != nil && x.Incomplete != nil {
+		return *x.Incomplete
 	}
 	return false
 }
@@ -2111,7 +2120,7 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x06record\x18\x01 \x01(\v2\x14.streambus.v1.RecordR\x06record\x12\x17\n" +
 	"\x04rank\x18\x02 \x01(\x05H\x00R\x04rank\x88\x01\x01\x128\n" +
 	"\bprogress\x18\x03 \x01(\v2\x1c.streambus.v1.SearchProgressR\bprogressB\a\n" +
-	"\x05_rank\"\xff\x03\n" +
+	"\x05_rank\"\xb3\x04\n" +
 	"\x0eSearchProgress\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x05R\x05limit\x12\x18\n" +
 	"\asettled\x18\x02 \x01(\x05R\asettled\x12\x14\n" +
@@ -2126,11 +2135,15 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	" \x01(\tH\x01R\vdecodeError\x88\x01\x01\x126\n" +
 	"\askipped\x18\v \x01(\v2\x1c.streambus.v1.SkippedOffsetsR\askipped\x12*\n" +
 	"\x0efilter_warning\x18\f \x01(\tH\x02R\rfilterWarning\x88\x01\x01\x12#\n" +
-	"\rselects_times\x18\r \x01(\bR\fselectsTimesB\f\n" +
+	"\rselects_times\x18\r \x01(\bR\fselectsTimes\x12#\n" +
+	"\n" +
+	"incomplete\x18\x0e \x01(\bH\x03R\n" +
+	"incomplete\x88\x01\x01B\f\n" +
 	"\n" +
 	"_undecodedB\x0f\n" +
 	"\r_decode_errorB\x11\n" +
-	"\x0f_filter_warning\"V\n" +
+	"\x0f_filter_warningB\r\n" +
+	"\v_incomplete\"V\n" +
 	"\x0eProduceRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12.\n" +
 	"\arecords\x18\x02 \x03(\v2\x14.streambus.v1.RecordR\arecords\"J\n" +
