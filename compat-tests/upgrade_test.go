@@ -37,6 +37,7 @@ var releases = []earlierRelease{
 	{"0.7.0", "89521f48", 8, "upgrade this node"},
 	{"0.8.0", "5a60110d", 8, "upgrade this node"},
 	{"0.9.0", "113e97db", 8, "upgrade this node"},
+	{"0.10.0", "781f5e0e", 9, "upgrade this node"},
 }
 
 // newestLevel is this release's highest streambus.version.
