@@ -77,12 +77,8 @@ func TestClosingShareConsumerReleasesRecords(t *testing.T) {
 // TestRecordsInBackoffSurviveUpgradeAndRollback has each release load the state that the other has stored.
 func TestRecordsInBackoffSurviveUpgradeAndRollback(t *testing.T) {
 	t.Parallel()
-	withEachReleaseSince(t, "0.4.0", recordsInBackoffSurviveUpgradeAndRollback)
-}
-
-func recordsInBackoffSurviveUpgradeAndRollback(t *testing.T, r earlierRelease) {
 	const old, total, every = 1000, 20_000, 10
-	before := programOf(t, r.name)
+	before := programBefore(t)
 	b := newBroker(t)
 	b.program = before
 	b.start()

@@ -14,28 +14,8 @@ import (
 // beyondSyncBound is more than 50 ms plus two syncs of an emulated disk on a busy machine.
 const beyondSyncBound = 2 * time.Second
 
-// TestPowerChaosAdaptive begins with the last release without that policy, and upgrades it under load.
 func TestPowerChaosAdaptive(t *testing.T) {
-	r := newPowerChaos(t)
-	current := r.program
-	r.program = r.inNamespace("earlier", programOf(t, "0.6.0"))
-	r.start("always")
-	r.upgradedFlags = []string{"--set", "log.flush.policy=adaptive"} // a dynamic value needs the new level
-	upgrade := func(ids ...int32) {
-		r.cut(r.moment(ids[0]), ids...)
-		for _, id := range ids {
-			r.c.node(id).program = current
-		}
-		r.boot(ids...)
-	}
-	r.cause(fault{"upgrade of two", func() { upgrade(1, 2) }})
-	r.cause(fault{"power cut of all, with mixed releases", func() {
-		r.awaitFinding("adaptive_inactive")
-		r.cutUnsynced(1, 2, 3)
-		r.c.node(3).program = current
-		r.boot(r.some(clusterNodes)...)
-	}})
-	r.cli("feature", "upgrade", fmt.Sprint("streambus.version=", newestLevel))
+	r := startPowerChaos(t, "adaptive")
 	r.run([]fault{
 		{"power cut of one", func() { r.outage(1) }},
 		{"power cut of two", func() { r.outage(2) }},

@@ -128,8 +128,6 @@ type powerChaos struct {
 	evidence map[string]int64 // by description
 	counters map[string]int64 // the last values, by process and metric
 	cuts     int              // of single nodes
-
-	upgradedFlags []string // for the nodes that no longer run program
 }
 
 // needPowerCuts skips a test that was not selected, and fails one whose requirements are missing.
@@ -218,9 +216,6 @@ func (r *powerChaos) startOnDisks(fileSystems []string, diskBytes int64, propert
 // configure chooses the WAL mode of a node's next start. With auto, it changes from buffered to direct writes under load.
 func (r *powerChaos) configure(b *broker) {
 	b.flags = append(slices.Clone(r.flags), "--set", "log.wal.io="+r.walModes[r.rand.IntN(len(r.walModes))], "--set", fmt.Sprint("broker.rack=rack", b.id))
-	if b.program != r.program {
-		b.flags = append(b.flags, r.upgradedFlags...)
-	}
 }
 
 // saveData copies the disks and the object store of a failed run out of the namespace.

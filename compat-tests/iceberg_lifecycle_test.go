@@ -56,17 +56,10 @@ func numberRecord(schemaID int, numbers ...int64) *kgo.Record {
 	return &kgo.Record{Partition: int32(numbers[0] % icebergPartitions), Value: value}
 }
 
-// icebergLevel is the streambus.version of the first release with Iceberg topics.
-const icebergLevel = 5
-
 // TestIcebergTablesOfEarlierReleasesContinue upgrades and rolls back a broker.
 func TestIcebergTablesOfEarlierReleasesContinue(t *testing.T) {
 	parallel(t)
-	withEachReleaseSince(t, "0.4.0", icebergTablesContinue)
-}
-
-func icebergTablesContinue(t *testing.T, r earlierRelease) {
-	before := programOf(t, r.name)
+	before := programBefore(t)
 	registry := freePorts(t, 1)[0]
 	b := newBroker(t, icebergFlags("file://"+memoryDir(t), registry)...)
 	b.program = before
@@ -164,11 +157,7 @@ func TestIcebergTableContinuesAfterADisaster(t *testing.T) {
 	notKafka(t)
 	java := startIcebergDriver(t, "java")
 	t.Run("built-in catalog", func(t *testing.T) { testIcebergTakeOver(t, java, program, "") })
-	for _, r := range testedReleases() {
-		if r.level >= icebergLevel {
-			t.Run("original of release "+r.name, func(t *testing.T) { testIcebergTakeOver(t, java, programOf(t, r.name), "") })
-		}
-	}
+	t.Run("original of the previous release", func(t *testing.T) { testIcebergTakeOver(t, java, programBefore(t), "") })
 	t.Run("external catalog", func(t *testing.T) {
 		var catalog struct{ URI string }
 		noError(t, java.ask("start_catalog", fields{"dir": memoryDir(t)}, &catalog))
@@ -224,7 +213,7 @@ func testIcebergTakeOver(t *testing.T, reader *driver, originalProgram, external
 	old.add(kgo.StringRecord("from the original"))
 	eventually(t, "the original gives up the table", func() bool {
 		out, _ := commandAt(original, "iceberg status orders")
-		return strings.Contains(out, "belongs to another cluster") || strings.Contains(out, "from a newer release")
+		return strings.Contains(out, "belongs to another cluster")
 	})
 	x.site.connect(t, reader)
 	x.check()

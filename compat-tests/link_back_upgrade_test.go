@@ -3,20 +3,16 @@ package compat
 import (
 	"fmt"
 	"os/exec"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestReturnOfEarlierReleaseIsFinished interrupts `link back` of an earlier release, and repeats it after an upgrade, and after a rollback.
+// TestReturnOfEarlierReleaseIsFinished interrupts `link back` of the previous release, and repeats it after an upgrade, and after a rollback.
 func TestReturnOfEarlierReleaseIsFinished(t *testing.T) {
-	withEachReleaseSince(t, "0.8.0", returnOfEarlierReleaseIsFinished)
-}
-
-func returnOfEarlierReleaseIsFinished(t *testing.T, r earlierRelease) {
+	parallel(t)
 	const records = 20_000
-	earlier := programOf(t, r.name)
+	earlier := programBefore(t)
 	source, b := newBroker(t), newBroker(t)
 	for _, each := range []*broker{source, b} { // a release refuses to switch from a source with a higher streambus.version
 		each.program = earlier
@@ -67,10 +63,6 @@ func returnOfEarlierReleaseIsFinished(t *testing.T, r earlierRelease) {
 	b.stop()
 	b.program = earlier
 	b.start()
-	if r.name != "0.8.0" {
-		mustAt(t, b, "link back old")
-	} else if out, err := commandAt(b, "link back old"); err == nil || !strings.Contains(out, "the source has lost records") {
-		t.Errorf("release 0.8.0 does not object to a copy that it cannot continue: %v: %s", err, out)
-	}
+	mustAt(t, b, "link back old")
 	wantEachRecordOnce()
 }

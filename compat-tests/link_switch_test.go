@@ -236,47 +236,42 @@ func TestRecoveredSourceBecomesStandby(t *testing.T) {
 	a.verify()
 }
 
-// A pair of an earlier release is upgraded node by node. It switches while only the standby is upgraded, and back when both are.
+// A pair of the previous release is upgraded node by node. It switches while only the standby is upgraded, and back when both are.
 func TestPairUpgradesByRollingRestart(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
-	for _, r := range releases[1:] { // 0.1.0 has no links
-		t.Run(r.name, func(t *testing.T) {
-			t.Parallel()
-			a, b := newCluster(t, nil, fewCoordinators...), newCluster(t, nil, fewCoordinators...)
-			for _, c := range []*cluster{a, b} {
-				for _, node := range c.nodes {
-					node.program = programOf(t, r.name)
-				}
-				c.start()
-			}
-			createTopic(t, a, "orders", 3, "cleanup.policy", "compact", "min.compaction.lag.ms", "3600000")
-			createTopic(t, a, "payments", 1)
-			writeWords(t, a, "payments", 1, "old", 10)
-			deleteBefore(t, a, "payments", 4)
-			open := beginWord(t, a, "payments", "open")
-			commitAt(t, openClient(t, a), "readers", "payments", 7)
-			pairWith(t, a, b, "")
-			active, standby := a, b
-			for range 2 {
-				for _, node := range standby.nodes {
-					node.stop()
-					writeWords(t, active, "orders", 3, "meanwhile", 6)
-					node.program = program
-					startAll(t, node)
-					awaitInSync(t, standby)
-				}
-				awaitCopied(t, standby)
-				mustAt(t, standby, "link switch pair --hold 20s")
-				active, standby = standby, active
-			}
-			endWord(t, open, kgo.TryCommit)
-			awaitSame(t, a, b, "", "orders", 3)
-			awaitSame(t, a, b, "", "payments", 1)
-			awaitCommit(t, openClient(t, a), "readers", "payments", 7)
-			if got := firstWords(t, a, "orders", 3) + firstWords(t, a, "payments", 1); got != "map[meanwhile:36]map[old:6 open:1]" {
-				t.Errorf("the topics have %s", got)
-			}
-		})
+	a, b := newCluster(t, nil, fewCoordinators...), newCluster(t, nil, fewCoordinators...)
+	for _, c := range []*cluster{a, b} {
+		for _, node := range c.nodes {
+			node.program = programBefore(t)
+		}
+		c.start()
+	}
+	createTopic(t, a, "orders", 3, "cleanup.policy", "compact", "min.compaction.lag.ms", "3600000")
+	createTopic(t, a, "payments", 1)
+	writeWords(t, a, "payments", 1, "old", 10)
+	deleteBefore(t, a, "payments", 4)
+	open := beginWord(t, a, "payments", "open")
+	commitAt(t, openClient(t, a), "readers", "payments", 7)
+	pairWith(t, a, b, "")
+	active, standby := a, b
+	for range 2 {
+		for _, node := range standby.nodes {
+			node.stop()
+			writeWords(t, active, "orders", 3, "meanwhile", 6)
+			node.program = program
+			startAll(t, node)
+			awaitInSync(t, standby)
+		}
+		awaitCopied(t, standby)
+		mustAt(t, standby, "link switch pair --hold 20s")
+		active, standby = standby, active
+	}
+	endWord(t, open, kgo.TryCommit)
+	awaitSame(t, a, b, "", "orders", 3)
+	awaitSame(t, a, b, "", "payments", 1)
+	awaitCommit(t, openClient(t, a), "readers", "payments", 7)
+	if got := firstWords(t, a, "orders", 3) + firstWords(t, a, "payments", 1); got != "map[meanwhile:36]map[old:6 open:1]" {
+		t.Errorf("the topics have %s", got)
 	}
 }

@@ -27,7 +27,7 @@ var inCI = os.Getenv("CI") == "true"
 // atOnce is how many parallel tests run: they wait for processes and sessions most of the time.
 const atOnce = "6"
 
-var prebuild = flag.Bool("prebuild", false, "run no test; compile the Go client driver and the earlier releases of -tier into their caches")
+var prebuild = flag.Bool("prebuild", false, "run no test; compile the Go client driver and the previous release into their caches")
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -56,12 +56,8 @@ func fillCaches() error {
 	if _, err := buildDriver(); err != nil {
 		return err
 	}
-	for _, r := range testedReleases() {
-		if _, err := r.build(); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := buildCommit(previous.commit)
+	return err
 }
 
 func run(m *testing.M) int {

@@ -78,11 +78,10 @@ func startRoles(t *testing.T, nodes []*broker) {
 	}
 }
 
-// TestSecuredClusterUpgradesUnderLoad follows the changelog's steps for 0.3.0 from the last release whose cluster listener trusted unauthenticated nodes.
+// TestSecuredClusterUpgradesUnderLoad upgrades the previous release, with each way to secure the traffic between nodes.
 func TestSecuredClusterUpgradesUnderLoad(t *testing.T) {
 	t.Parallel()
-	notKafka(t)
-	before := programOf(t, "0.2.0")
+	before := programBefore(t)
 	combined := []string{bothRoles, bothRoles, bothRoles}
 	dedicated := []string{"broker", "broker", "broker", "controller"}
 	optional := []string{"--set", "cluster.secret.optional=true"}
@@ -100,13 +99,13 @@ func TestSecuredClusterUpgradesUnderLoad(t *testing.T) {
 		{"secret", bySecret, combined, unchanged, false},
 		{"adding a secret", byPrivateNetwork, combined, addSecret, false},
 		{"dedicated controller", brokerLogin, dedicated, unchanged, false},
+		{"certificates", byCertificates, combined, unchanged, false},
 		{"SASL", bySASL, combined, unchanged, false},
 		{"private network", byPrivateNetwork, combined, unchanged, false},
 		{"replacing the broker login by a secret", brokerLogin, dedicated, addSecret, true},
-		{"single TLS controller", nodeSecurity{controller: "SSL", interBroker: "SASL_SSL"}, dedicated, [][]string{optional, nil}, true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			if i > 2 && !full || i > 0 && testing.Short() {
+			if i > 3 && !full || i > 0 && testing.Short() {
 				t.Skip("make compat-full runs every setup")
 			}
 			nodes := prepareSecured(t, row.security, "PLAINTEXT", row.roles...)
@@ -120,27 +119,6 @@ func TestSecuredClusterUpgradesUnderLoad(t *testing.T) {
 				slices.Reverse(nodes)
 			}
 			rollUnderLoad(t, c, nodes, row.rolls)
-		})
-	}
-}
-
-// TestAuthenticatedNodesUpgradeUnderLoad starts from 0.3.0, whose nodes already authenticate each other and need no change.
-func TestAuthenticatedNodesUpgradeUnderLoad(t *testing.T) {
-	t.Parallel()
-	notKafka(t)
-	before := programOf(t, "0.3.0")
-	for i, security := range []nodeSecurity{byCertificates, bySecret, bySASL} {
-		t.Run(security.name, func(t *testing.T) {
-			if i > 0 && !full {
-				t.Skip("make compat-full runs every setup")
-			}
-			nodes := prepareSecured(t, security, "PLAINTEXT", bothRoles, bothRoles, bothRoles)
-			for _, b := range nodes {
-				b.program = before
-			}
-			c := &cluster{t: t, nodes: nodes}
-			c.start()
-			rollUnderLoad(t, c, nodes, [][]string{nil})
 		})
 	}
 }

@@ -41,7 +41,7 @@ var gateFiles = []string{
 //
 // The gate covers each feature once, in about eight minutes on two cores. To add a test, remove another or show that there is
 // time left. A listed test uses only what `setup.sh gate` installs, and builds no second variant of the product. Client matrices
-// shrink to gateClients, and upgrade tests to the last release.
+// shrink to gateClients.
 var gateTests = []string{
 	// Produce, consume, groups, transactions, compaction
 	"TestRoundTripWithKcatAndConsoleTools",

@@ -12,12 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestSchemasAndTimelinesOpenInBothReleases covers the data that began with 0.3.0: metadata of level 4, the registry's topic, and a
-// timeline with tiered records. The two programs write to one directory and store in turn, and each finds what the other has written.
+// TestSchemasAndTimelinesOpenInBothReleases covers the registry's topic, and a timeline with tiered records.
+// The two programs write to one directory and store in turn, and each finds what the other has written.
 func TestSchemasAndTimelinesOpenInBothReleases(t *testing.T) {
 	t.Parallel()
-	notKafka(t)
-	before := programOf(t, "0.3.0")
+	before := programBefore(t)
 	store := t.TempDir()
 	registry := freePorts(t, 1)[0]
 	b := newBroker(t, "--set", "cluster.id=configured", "--set", "schema.registry.listener="+registry, "--set", "log.retention.check.interval.ms=200",

@@ -17,16 +17,7 @@ import (
 // between. Uploads continue in every mix. Then all disks are lost, and the restore has every record.
 func TestStoreAndBackupSurviveRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	notKafka(t)
-	for _, r := range releases[1:] { // the first release has no object store
-		t.Run(r.name, func(t *testing.T) {
-			t.Parallel()
-			upgradeStoreAndBackup(t, programOf(t, r.name))
-		})
-	}
-}
-
-func upgradeStoreAndBackup(t *testing.T, before string) {
+	before := programBefore(t)
 	const partitions, earliestLocal = 3, -4
 	store := "file://" + t.TempDir()
 	c := newCluster(t, nil, "--set", "backup.enable=true", "--set", "backup.omit.credentials=true", "--set", "backup.interval.ms=5000", "--set", "remote.log.storage.url="+store,

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,76 +17,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// earlierRelease is a release whose nodes work together with those of this one. Its data directories open here, and the other way round until
-// streambus.version is raised above its level.
-type earlierRelease struct {
+// previous is the only earlier release whose nodes work together with those of this one. Its data directories open here, and the other way
+// round until streambus.version is raised above its level, which is the highest that it supports.
+var previous = struct {
 	name, commit string
-	level        int    // its highest streambus.version
-	refusal      string // in its log when it exits at an event of a higher level
-}
-
-// releases has the oldest first. CHANGELOG.md has the same list.
-var releases = []earlierRelease{
-	{"0.1.0", "f43de9e", 0, "this program is too old for it"},
-	{"0.2.0", "8e9ee6e", 3, "this program is too old for it"},
-	{"0.3.0", "17cd9356", 4, "upgrade this node"},
-	{"0.4.0", "56cce988", 5, "upgrade this node"},
-	{"0.5.0", "60d7d946", 6, "upgrade this node"},
-	{"0.6.0", "5075914f", 7, "upgrade this node"},
-	{"0.7.0", "89521f48", 8, "upgrade this node"},
-	{"0.8.0", "5a60110d", 8, "upgrade this node"},
-	{"0.9.0", "113e97db", 8, "upgrade this node"},
-	{"0.10.0", "781f5e0e", 9, "upgrade this node"},
-}
+	level        int
+}{"0.10.0", "781f5e0e", 9}
 
 // newestLevel is this release's highest streambus.version.
 const newestLevel = 9
 
-func lastRelease() earlierRelease { return releases[len(releases)-1] }
-
-// testedReleases returns all earlier releases, or only the last in the gate tier: each takes minutes to compile.
-func testedReleases() []earlierRelease {
-	if inGate() {
-		return []earlierRelease{lastRelease()}
-	}
-	return releases
-}
-
-// withEachRelease runs a test for each tested release.
-func withEachRelease(t *testing.T, test func(*testing.T, earlierRelease)) {
-	withEachReleaseSince(t, releases[0].name, test)
-}
-
-// withEachReleaseSince is withEachRelease for a feature that the named release has introduced.
-func withEachReleaseSince(t *testing.T, name string, test func(*testing.T, earlierRelease)) {
-	notKafka(t)
-	first := slices.IndexFunc(releases, func(r earlierRelease) bool { return r.name == name })
-	if first < 0 {
-		t.Fatalf("release %s is unknown", name)
-	}
-	for _, r := range testedReleases() {
-		if !slices.Contains(releases[first:], r) {
-			continue
-		}
-		t.Run(r.name, func(t *testing.T) {
-			t.Parallel()
-			test(t, r)
-		})
-	}
-}
-
-// programBefore builds the release before this one.
-func programBefore(t testing.TB) string { return programOf(t, lastRelease().name) }
-
-// programOf returns the binary of a release.
-func programOf(t testing.TB, name string) string {
+// programBefore builds the previous release.
+func programBefore(t testing.TB) string {
 	t.Helper()
-	tested := testedReleases()
-	i := slices.IndexFunc(tested, func(r earlierRelease) bool { return r.name == name })
-	if i < 0 {
-		t.Fatalf("release %s is unknown, or not part of this tier", name)
-	}
-	binary, err := tested[i].build()
+	notKafka(t)
+	binary, err := buildCommit(previous.commit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,12 +40,12 @@ func programOf(t testing.TB, name string) string {
 
 var buildRelease sync.Mutex
 
-// build compiles the release from the repository's history, once for each commit and machine. It uses the Makefile's flags, so the build cache
+// buildCommit compiles a release from the repository's history, once for each commit and machine. It uses the Makefile's flags, so the build cache
 // already has every package that has not changed since.
-func (r earlierRelease) build() (binary string, err error) {
-	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", r.commit+"^{commit}").Output()
+func buildCommit(short string) (binary string, err error) {
+	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", short+"^{commit}").Output()
 	if err != nil {
-		return "", fmt.Errorf("this clone lacks commit %s, release %s, which the test builds: fetch the whole history (git fetch --unshallow)", r.commit, r.name)
+		return "", fmt.Errorf("this clone lacks commit %s, which the test builds: fetch the whole history (git fetch --unshallow)", short)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -109,10 +53,6 @@ func (r earlierRelease) build() (binary string, err error) {
 	}
 	dir := filepath.Join(cache, "streambus-tests")
 	binary = filepath.Join(dir, "streambus-"+strings.TrimSpace(string(commit)))
-	// Checked before locking too, so that a running test does not wait for the build of another release.
-	if _, err := os.Stat(binary); err == nil {
-		return binary, nil
-	}
 	buildRelease.Lock()
 	defer buildRelease.Unlock()
 	if _, err := os.Stat(binary); err == nil {
@@ -129,14 +69,14 @@ func (r earlierRelease) build() (binary string, err error) {
 	built := fmt.Sprintf("%s.%d", binary, os.Getpid())
 	defer os.Remove(built)
 	for _, command := range []string{
-		`git -C "$(git rev-parse --show-toplevel)" archive "` + r.commit + `" | tar -x -C "$SOURCE"`,
+		`git -C "$(git rev-parse --show-toplevel)" archive "` + short + `" | tar -x -C "$SOURCE"`,
 		`cd "$SOURCE" && CGO_ENABLED=0 go build -buildvcs=false -trimpath -gcflags=all=-dwarf=false -o "$BUILT" ./cmd/streambus`,
 		`mv "$BUILT" "$BINARY"`, // atomic, because another process may build it too
 	} {
 		build := exec.Command("sh", "-c", command)
 		build.Env = append(os.Environ(), "SOURCE="+source, "BUILT="+built, "BINARY="+binary)
 		if out, err := build.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("building release %s: %s: %w\n%s", r.name, command, err, lastBytes(out, 4000))
+			return "", fmt.Errorf("building commit %s: %s: %w\n%s", short, command, err, lastBytes(out, 4000))
 		}
 	}
 	return binary, nil
@@ -149,12 +89,11 @@ func feature(t testing.TB, sys system, args ...string) (string, error) {
 	return string(out), err
 }
 
-// TestUpgradeAndRollbackUnderLoad takes a cluster of an earlier release to this one, back, and up again, node by node, under a producer
+// TestUpgradeAndRollbackUnderLoad takes a cluster of the previous release to this one, back, and up again, node by node, under a producer
 // and a group. Then it raises the level of the cluster. No client sees an error, and no record is lost, doubled or out of order.
-func TestUpgradeAndRollbackUnderLoad(t *testing.T) { withEachRelease(t, upgradeAndBackUnderLoad) }
-
-func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
-	before := programOf(t, r.name)
+func TestUpgradeAndRollbackUnderLoad(t *testing.T) {
+	parallel(t)
+	before := programBefore(t)
 	c := newCluster(t, nil, twoInSync...)
 	for _, b := range c.nodes {
 		b.program = before
@@ -170,11 +109,10 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 	group := newRollingLoad(t, c, clientNamed(t, "franz-go"))
 	running.Go(func() { group.run(ctx) })
 
-	// Each mix of releases gets a batch that could be packed, which must happen only at the new level.
+	// Each mix of releases gets a batch that the leader packs.
 	createTopic(t, c, "packable", 1)
 	packable := openClient(t, c, append(backSoon, kgo.DefaultProduceTopic("packable"), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	value := strings.Repeat("packable ", 1000)
-	raised := false
 
 	replace := func(b *broker, with, name string) {
 		b.stop()
@@ -183,13 +121,13 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 		c.whole()
 		group.waitProgress(fmt.Sprintf("with node %d of the release %s", b.id, name), 2)
 		noError(t, packable.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
-		if packed := hasPacked("packable", c.nodes...); packed != raised {
-			t.Errorf("with node %d of the release %s, packed is %v", b.id, name, packed)
+		if !hasPacked("packable", c.nodes...) {
+			t.Errorf("with node %d of the release %s, no batch is packed", b.id, name)
 		}
 	}
 	for _, b := range c.nodes {
-		if r.level < newestLevel {
-			if out, err := feature(t, c, "upgrade", fmt.Sprint("streambus.version=", r.level+1)); err == nil {
+		if previous.level < newestLevel {
+			if out, err := feature(t, c, "upgrade", fmt.Sprint("streambus.version=", previous.level+1)); err == nil {
 				t.Errorf("a level was raised while nodes don't support it: %s", out)
 			}
 		}
@@ -207,11 +145,10 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), fmt.Sprint(`"name":"streambus.version","level":`, newestLevel)) {
 		t.Errorf("%v: %s", err, out)
 	}
-	raised = true
 	replace(c.nodes[0], program, "after, at the new level")
-	if r.level < newestLevel {
+	if previous.level < newestLevel {
 		c.nodes[1].stop()
-		refusesToStart(t, c.nodes[1], r)
+		refusesToStart(t, c.nodes[1])
 		c.whole()
 	}
 
@@ -230,11 +167,8 @@ func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
 
 // TestDataDirectoriesOpenInBothReleases writes to one directory by the two programs in turn. Each finds all that the other has written.
 func TestDataDirectoriesOpenInBothReleases(t *testing.T) {
-	withEachRelease(t, dataDirectoriesOpenInBothReleases)
-}
-
-func dataDirectoriesOpenInBothReleases(t *testing.T, r earlierRelease) {
-	before := programOf(t, r.name)
+	parallel(t)
+	before := programBefore(t)
 	b := newBroker(t)
 	programs := []struct {
 		name, path string // for this release, name is log.wal.io
@@ -303,44 +237,42 @@ func dataDirectoriesOpenInBothReleases(t *testing.T, r earlierRelease) {
 // TestEarlierReleaseStartsOnlyAtALevelItSupports gives an old program a new cluster's directory. Above its level it must exit with the reason, and
 // leave the directory usable.
 func TestEarlierReleaseStartsOnlyAtALevelItSupports(t *testing.T) {
-	withEachRelease(t, func(t *testing.T, r earlierRelease) {
-		b := startBroker(t)
-		createTopic(t, b, "kept", 1)
-		b.stop()
-		if r.level < newestLevel {
-			refusesToStart(t, b, r)
-		} else {
-			b.program = programOf(t, r.name)
-			b.start()
-		}
-		if ends := endOffsets(t, b, "kept", 1); len(ends) != 1 {
-			t.Errorf("%v", ends)
-		}
-	})
+	parallel(t)
+	b := startBroker(t)
+	createTopic(t, b, "kept", 1)
+	b.stop()
+	if previous.level < newestLevel {
+		refusesToStart(t, b)
+	} else {
+		b.program = programBefore(t)
+		b.start()
+	}
+	if ends := endOffsets(t, b, "kept", 1); len(ends) != 1 {
+		t.Errorf("%v", ends)
+	}
 }
 
 // TestNodesJoinAMixedQuorum has an old node join a new leader, which stores its pending role in the log. Old nodes then replay that log and
 // lead it, and a new node joins them.
 func TestNodesJoinAMixedQuorum(t *testing.T) {
-	withEachRelease(t, func(t *testing.T, r earlierRelease) {
-		before := programOf(t, r.name)
-		first := newBroker(t)
-		run := func(b *broker, with string, voters int) {
-			b.program = with
-			b.start()
-			eventually(t, fmt.Sprintf("%d voters after the start of node %d", voters, b.id), func() bool { return countVoters(b) == voters })
-		}
-		joiner := func(id int) *broker {
-			return prepareBroker(t, id, "--node-id", fmt.Sprint(id), "--join", first.cluster)
-		}
-		run(first, before, 1)
-		first.stop()
-		run(first, program, 1)
-		run(joiner(2), before, 2)
-		first.kill9()
-		run(first, before, 2)
-		run(joiner(3), program, 3)
-	})
+	parallel(t)
+	before := programBefore(t)
+	first := newBroker(t)
+	run := func(b *broker, with string, voters int) {
+		b.program = with
+		b.start()
+		eventually(t, fmt.Sprintf("%d voters after the start of node %d", voters, b.id), func() bool { return countVoters(b) == voters })
+	}
+	joiner := func(id int) *broker {
+		return prepareBroker(t, id, "--node-id", fmt.Sprint(id), "--join", first.cluster)
+	}
+	run(first, before, 1)
+	first.stop()
+	run(first, program, 1)
+	run(joiner(2), before, 2)
+	first.kill9()
+	run(first, before, 2)
+	run(joiner(3), program, 3)
 }
 
 // countVoters returns 0 if the node cannot describe the metadata quorum.
@@ -365,9 +297,9 @@ func countVoters(b *broker) int {
 }
 
 // refusesToStart tries an old program on a node that is stopped, and then starts this release.
-func refusesToStart(t *testing.T, b *broker, r earlierRelease) {
+func refusesToStart(t *testing.T, b *broker) {
 	t.Helper()
-	b.program = programOf(t, r.name)
+	b.program = programBefore(t)
 	b.exec()
 	select {
 	case <-b.process.Exited():
@@ -375,7 +307,7 @@ func refusesToStart(t *testing.T, b *broker, r earlierRelease) {
 		t.Fatal("a program that can't read the metadata goes on")
 	}
 	// Without such an event, it gets as far as its registration.
-	if text := b.logText(); !strings.Contains(text, r.refusal) && !strings.Contains(text, "does not support finalized version") {
+	if text := b.logText(); !strings.Contains(text, "upgrade this node") && !strings.Contains(text, "does not support finalized version") {
 		t.Errorf("it ended without the reason:\n%s", lastBytes([]byte(text), 2000))
 	}
 	b.program = program
