@@ -76,6 +76,9 @@ func formattedUsers(o *Options) ([]security.ScramUser, error) {
 
 // readSecret loads the cluster secret, and opens the authentication policy of the cluster listener.
 func (n *Node) readSecret() (err error) {
+	if n.secret.policy != nil { // rejectOldPeers has read it
+		return nil
+	}
 	c := clusterSecret{node: n.settings.nodeID, optional: n.o.Config.Bool("cluster.secret.optional")}
 	brokersOnly, err := c.load(n)
 	if err != nil {

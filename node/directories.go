@@ -60,6 +60,9 @@ func (n *Node) openDirectories(context.Context) error {
 	if err := n.rejectKafkaData(); err != nil {
 		return err
 	}
+	if err := n.rejectOldPeers(); err != nil {
+		return err
+	}
 	var err error
 	n.layout, err = datadirs.Open(datadirs.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, ClusterID: n.settings.clusterID, LogDirs: n.settings.dirs, MetadataDir: n.settings.metadataDir,

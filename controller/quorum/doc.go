@@ -42,6 +42,7 @@
 //     append_guard.go, timeouts.go, lease.go.
 //   - Diverged metadata: divergence.go, reload.go.
 //   - Bootstrap and node identity: initial_voters.go, split_guard.go, identity.go, restored.go.
+//   - The releases that may share a cluster: mixed_releases.go.
 //   - Membership: join.go, roles.go, voters.go, addresses.go, address_change.go.
 //   - The distribution tree: tree.go, tree_follow.go, tree_serve.go.
 //   - Recovery after the loss of a majority: recover.go, voter_fence.go.

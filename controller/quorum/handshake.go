@@ -23,6 +23,7 @@ type hello struct {
 	Info        nodeInfo // response: sent in place of Wanted
 	Rejection   string   // response: the reason, or empty if accepted; request: voterFence.history
 	Member      bool     // response: the caller is in the Raft configuration
+	Release     release  // request: the caller's, sent in place of Member
 }
 
 // Purposes of a connection, which select the protocol that follows the handshake.
@@ -53,11 +54,11 @@ func (h hello) write(w io.Writer) error {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(s)))
 		b = append(b, s...)
 	}
-	member := byte(0)
+	last := byte(h.Release)
 	if h.Member {
-		member = 1
+		last = 1
 	}
-	_, err := w.Write(append(b, member))
+	_, err := w.Write(append(b, last))
 	return err
 }
 
@@ -86,6 +87,8 @@ func readHelloResponse(r io.Reader) (hello, error) {
 	h, err := readHello(r)
 	h.Info = parseNodeInfo(h.Wanted)
 	h.Wanted = ""
+	h.Member = h.Release != 0
+	h.Release = 0
 	return h, err
 }
 
@@ -121,9 +124,9 @@ func readHello(r io.Reader) (hello, error) {
 		}
 		*s = string(text)
 	}
-	var member [1]byte
-	_, err := io.ReadFull(r, member[:])
-	h.Member = member[0] != 0
+	var last [1]byte
+	_, err := io.ReadFull(r, last[:])
+	h.Release = release(last[0])
 	return h, err
 }
 

@@ -162,6 +162,10 @@ func (m *membership) serveJoin(ctx context.Context, f frame, caller hello) frame
 	if _, ok := nodeOf(id); !ok || len(address) > maxHelloText {
 		return responseFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
+	// Fallback for release 0.10.0: it may also forward the request of an older node. That node's next hello is rejected, which ends its attempts.
+	if caller.Release == 0 && q.stream.probeRelease(id, address, dialTimeout) {
+		return responseFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("the node at %s %v", address, errOldRelease))
+	}
 	m.recordAddress(string(id), address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()

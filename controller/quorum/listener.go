@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,8 @@ type stream struct {
 	restores       *restoreGuard                  // nil on a stream that only dials
 	splitGuard     *splitGuard
 	addresses      addressBook
+	oldCallers     oldCallers
+	memberOf       func(node int32) (raft.Server, error)
 	standby        *standby // nil on a stream that only dials
 	spares         spares
 	roundTrips     roundTrips
@@ -80,7 +83,7 @@ func newStream(q *Quorum) *stream {
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, bootstrapState: q.bootstrapper.state, serve: q.serve, fence: &voterFence{q: q, startedEmpty: !q.hasRaftState()}, splitGuard: &splitGuard{q: q},
-		accepted: make(chan net.Conn), closing: ctx.Done(), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q},
+		accepted: make(chan net.Conn), closing: ctx.Done(), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q}, memberOf: q.memberOf,
 	}
 }
 
@@ -171,6 +174,9 @@ func (s *stream) handshake(c net.Conn) {
 		resp.Rejection = resp.rejection(caller)
 		s.splitGuard.check(caller, peer.Authenticated() || access&nodes.MetadataAccess != 0)
 	}
+	if resp.Rejection == "" {
+		resp.Rejection = s.releaseRejection(caller)
+	}
 	resp.Info = s.info(caller)
 	challenge := ""
 	if access&nodes.CallbackAccess != 0 && caller.Purpose == purposeRaft {
@@ -208,7 +214,7 @@ func (s *stream) handshake(c net.Conn) {
 
 // info returns the nodeInfo for a hello response.
 func (s *stream) info(caller hello) nodeInfo {
-	n := nodeInfo{features: controller.SupportedFeatures(), restore: s.restores.describe(caller.NodeID)}
+	n := nodeInfo{features: controller.SupportedFeatures(), release: thisRelease, restore: s.restores.describe(caller.NodeID)}
 	switch caller.Purpose {
 	case purposeProbe:
 		n.bootstrap = s.bootstrapState()
@@ -317,6 +323,7 @@ func (s *stream) dialPeerAt(address, wanted string, purpose byte, timeout time.D
 	}
 	me := s.self("")
 	me.Purpose, me.Wanted = purpose, wanted
+	me.Release = thisRelease
 	if s.fence != nil {
 		me.Rejection = s.fence.history()
 	}
@@ -337,7 +344,7 @@ func (s *stream) dialPeerAt(address, wanted string, purpose byte, timeout time.D
 	case wanted != "" && resp.serverID() != wanted:
 		err = fmt.Errorf("%w: %s is %s, not %s", errRejected, address, resp.serverID(), wanted)
 	default:
-		err = s.restores.checkResponse(address, resp)
+		err = cmp.Or(checkRelease(address, resp), s.restores.checkResponse(address, resp))
 	}
 	if err != nil {
 		if errors.Is(err, errRejected) {

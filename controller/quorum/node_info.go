@@ -9,10 +9,11 @@ import (
 )
 
 // nodeInfo is the information that a node reports about itself in a hello response. It is sent as lines of text, in the
-// field that a request uses for hello.Wanted. Each part is optional, because earlier releases omit it.
+// field that a request uses for hello.Wanted. Each part is optional.
 // docs/format/hello.md describes the lines.
 type nodeInfo struct {
 	features []controller.FeatureRange
+	release  release
 
 	// bootstrap is sent in response to purposeProbe.
 	bootstrap    bootstrapState
@@ -39,18 +40,21 @@ type restoreInfo struct {
 
 // The names of the lines that have the form NAME=VALUE.
 const (
+	releaseLine   = "release"
 	restoreLine   = "restore"
 	sessionLine   = "session"
 	fencingLine   = "fencing"
 	challengeLine = "challenge"
 )
 
-// encode returns the text of the info. Earlier releases depend on the order: they find the features and the bootstrap state by line
-// number, and read the challenge up to the end of the text. So a new line goes before the challenge.
+// encode returns the text of the info. The features and the bootstrap state are found by their line numbers, so they come first.
 func (n nodeInfo) encode() string {
 	lines := []string{controller.FormatFeatures(n.features)}
 	if n.hasBootstrap {
 		lines = append(lines, n.bootstrap.text())
+	}
+	if n.release != 0 {
+		lines = append(lines, releaseLine+"="+strconv.Itoa(int(n.release)))
 	}
 	if r := n.restore; r != nil {
 		line := restoreLine + "=" + r.id
@@ -77,6 +81,10 @@ func parseNodeInfo(text string) nodeInfo {
 	n := nodeInfo{features: controller.ParseFeatures(lines[0])}
 	for i, line := range lines[1:] {
 		switch name, value, _ := strings.Cut(line, "="); {
+		case name == releaseLine:
+			if number, err := strconv.ParseUint(value, 10, 8); err == nil {
+				n.release = release(number)
+			}
 		case name == restoreLine:
 			id, state, _ := strings.Cut(value, " ")
 			n.restore = &restoreInfo{id: id, state: state}

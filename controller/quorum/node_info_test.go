@@ -22,6 +22,7 @@ func TestNodeInfoKeepsItsWireFormat(t *testing.T) {
 			restore:      &restoreInfo{id: "none", state: "/12"},
 		},
 		"\nrestore=00ff":                               {restore: &restoreInfo{id: "00ff"}},
+		"\nrelease=11\nrestore=00ff":                   {release: 11, restore: &restoreInfo{id: "00ff"}},
 		"\nrestore=none /\nsession=9000":               {restore: &restoreInfo{id: "none", state: "/"}, session: 9 * time.Second, hasSession: true},
 		"\nchallenge=ABC":                              {challenge: "ABC"},
 		"\nrestore=00ff initial.1700/5\nchallenge=ABC": {restore: &restoreInfo{id: "00ff", state: "initial.1700/5"}, challenge: "ABC"},

@@ -286,7 +286,11 @@ func (q *Quorum) WaitReady(ctx context.Context) error {
 	if err := q.feed.wait(ctx, q.fsm.image.Load().LastIndex()); err != nil {
 		return errTimeout(err)
 	}
-	return q.stream.restores.admit()
+	if err := q.stream.restores.admit(); err != nil {
+		return err
+	}
+	storeRelease(&q.options)
+	return nil
 }
 
 // stop fails the node's start or, later, makes it shut down, because its metadata is not the cluster's.

@@ -52,7 +52,11 @@ const (
 const storeFormat = pebble.FormatWALSyncChunks
 
 func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
-	opts := &pebble.Options{
+	return openStoreWith(dir, storeOptions(fs), f)
+}
+
+func storeOptions(fs *fullFS) *pebble.Options {
+	return &pebble.Options{
 		FS:                          fs,
 		CacheSize:                   storeCache,
 		MemTableSize:                storeMemTable,
@@ -61,6 +65,9 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 		FormatMajorVersion:          storeFormat,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
 	}
+}
+
+func openStoreWith(dir string, opts *pebble.Options, f *fatal) (*store, error) {
 	db, err := pebbledb.Open(dir, opts, pebbledb.Owner{Logger: f.log, OnFailure: func(cause error) error {
 		err := fmt.Errorf("raft store: %w", withRemedy(cause))
 		f.report(err)
