@@ -26,8 +26,9 @@ package controller
 //	2 returns, and ReturnWait ends   2       [2]  [1]    1 reported, 2 whole   a possible loss from offset 100
 //	1 returns, and has to truncate   2       [2]  [1]    2 whole               the report stays
 //
-// Claims are private metadata, so they need no level. Release 0.8.0 opens none, and as a controller it stores none. While any broker is
-// registered with that release, each last leader is therefore assumed to have a claim.
+// Claims are private metadata, so they need no level. Releases up to 0.8.0 have stored none, although the leaders of such a cluster may have
+// stopped with acknowledged records that no other replica has. Until every broker has registered with claimsFeature, each last leader is
+// therefore assumed to have a claim. At level 0, where registrations have no features, that remains so.
 
 import (
 	"fmt"
@@ -114,8 +115,7 @@ func (img *Image) storedClaims(topic kafkaproto.TopicID, p *Partition) (claims a
 	return claims
 }
 
-// claimsFeature is listed in the registration of a broker that opens claims. It is never finalized. A controller of any release stores
-// it, and a rollback of the broker removes it.
+// claimsFeature is listed in the registration of a broker that opens claims. It is never finalized.
 var claimsFeature = FeatureRange{Name: "streambus.claims", Max: 1}
 
 func opensClaims(features []FeatureRange) bool { return slices.Contains(features, claimsFeature) }
@@ -129,7 +129,7 @@ func (img *Image) opensClaims(broker int32) bool {
 type claimRules struct {
 	img     *Image
 	waits   bool // Defaults.ReturnWait is set
-	assumes bool // a broker opens no claims, and may have been the active controller
+	assumes bool // a broker's registration lacks claimsFeature
 }
 
 func newClaimRules(img *Image, d Defaults) claimRules {

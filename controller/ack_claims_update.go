@@ -12,7 +12,7 @@ import (
 // UpdateClaims opens and closes the claims of a broker's replicas. The result is []kafkaproto.TopicPartition: the partitions whose
 // leader epochs have ended, so that their updates have had no effect.
 //
-// Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED; UNSUPPORTED_VERSION from release 0.8.0.
+// Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type UpdateClaims struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -258,7 +258,7 @@ func (d *decision) changeClaimant(rules claimRules, topic kafkaproto.TopicID, be
 	d.inheritClaim(topic, before, after.Leader, inherited)
 }
 
-// storeAssumedClaims stores the assumed claims if the decision ends the assumption, because the last broker of release 0.8.0 is gone.
+// storeAssumedClaims stores the assumed claims if the decision ends the assumption, because the last registration without claimsFeature is gone.
 // Their leaders close them like any others.
 func (d *decision) storeAssumedClaims(rules claimRules) {
 	err := d.applyEmitted()

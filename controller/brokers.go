@@ -34,8 +34,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerResult, error
 	if err := d.applyEmitted(); err != nil {
 		return RegisterBrokerResult{}, err
 	}
-	// The previous incarnation has stopped, and other brokers may have stopped with it. Previous is nil only for a
-	// broker of an older release.
+	// The previous incarnation has stopped, and other brokers may have stopped with it.
 	if known && c.Previous != nil {
 		d.sessions.suspectCommonFailure(old, d.runningTime, d.sessionTimeout())
 	}
@@ -61,7 +60,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerResult, error
 // supportsFinalized returns UNSUPPORTED_VERSION if the broker does not support a finalized feature level.
 func (d *decision) supportsFinalized(c RegisterBroker) error {
 	if c.Features == nil {
-		return nil // a node of the first release lists no features, and stops at the first unknown event
+		return nil // a broker lists none at level 0, and stops at the first unknown event
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.img.features)) {
 		level, r := d.img.features[name], rangeOf(c.Features, name)

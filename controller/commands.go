@@ -52,23 +52,20 @@ type RegisterBroker struct {
 	Listeners   []Listener
 	Directories [][16]byte
 	// Clean is set unless the broker is known to have lost records, in which case it leaves the ELR as well as the ISR (KIP-966). It does
-	// not imply a clean shutdown. Brokers also clear it to tell an older controller about Unflushed or AllUnflushed.
+	// not imply a clean shutdown.
 	Clean bool
 	// Unflushed lists the topics in which the broker may have lost acknowledged records: its machine has crashed, and their configs allow
-	// records to be acknowledged before they are flushed. It requires Previous, and a controller of release 0.5.0 or later.
+	// records to be acknowledged before they are flushed. It requires Previous.
 	Unflushed []kafkaproto.TopicID
-	// AllUnflushed is Unflushed for all topics. It requires a controller of a release after 0.7.0.
+	// AllUnflushed is Unflushed for all topics.
 	AllUnflushed bool
-	// Killed is set if only the previous process has crashed, while its file systems have stayed mounted, so that it has lost no write. It
-	// has the same requirements.
+	// Killed is set if only the previous process has crashed, while its file systems have stayed mounted, so that it has lost no write.
 	Killed bool
-	// Features are the feature levels that the broker supports (Image.FeaturesToRegister). Nil means those of the first
-	// release.
+	// Features are the feature levels that the broker supports (Image.FeaturesToRegister). It is nil at level 0.
 	Features []FeatureRange
 	// Site must be empty unless Image.KnowsSites.
 	Site Site
-	// Previous is the evidence of whether the log directories are current (replica_marks.go). It is nil if the broker or the
-	// controller runs an older release.
+	// Previous is the evidence of whether the log directories are current (replica_marks.go). A broker always sets it.
 	Previous *PreviousRun
 }
 

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -59,7 +58,7 @@ var supportedFeatures = []struct {
 	{FeatureRange{TransactionVersion, 0, 2}, 2},
 }
 
-// firstReleaseFeatures are the features of the first release, whose nodes do not report them.
+// firstReleaseFeatures are the features of the first release, which every node supports.
 var firstReleaseFeatures = []FeatureRange{{EligibleReplicas, 0, 1}, {KRaftVersion, 0, 1}, {MetadataVersion, oldestMetadataVersion, 30}}
 
 // SupportedFeatures returns the features that this release supports, sorted by name.
@@ -72,7 +71,7 @@ func SupportedFeatures() []FeatureRange {
 }
 
 // FeaturesToRegister returns the value for RegisterBroker.Features. It is nil below level 1 of streambus.version,
-// because the active controller may run the first release, which cannot decode the field.
+// at which a registration cannot store them.
 func (img *Image) FeaturesToRegister() []FeatureRange {
 	if img.level() == 0 {
 		return nil
@@ -99,12 +98,8 @@ func FormatFeatures(list []FeatureRange) string {
 	return strings.Join(parts, ",")
 }
 
-// ParseFeatures parses the output of FormatFeatures, and skips malformed elements. An empty text comes from a node of
-// the first release, and yields that release's features.
+// ParseFeatures parses the output of FormatFeatures, and skips malformed elements.
 func ParseFeatures(text string) []FeatureRange {
-	if text == "" {
-		return slices.Clone(firstReleaseFeatures)
-	}
 	list := []FeatureRange{}
 	for part := range strings.SplitSeq(text, ",") {
 		name, levels, _ := strings.Cut(part, "=")

@@ -20,9 +20,6 @@ func TestNodeFeaturesRoundTrip(t *testing.T) {
 	if got := ParseFeatures(FormatFeatures(SupportedFeatures())); !slices.Equal(got, SupportedFeatures()) {
 		t.Errorf("%v", got)
 	}
-	if got := ParseFeatures(""); !slices.Equal(got, firstReleaseFeatures) {
-		t.Errorf("a node that says nothing: %v", got)
-	}
 	if got := ParseFeatures("a=1-2,b,c=,d=1-99999,e=-1,=3-4"); !slices.Equal(got, []FeatureRange{{"a", 1, 2}, {"", 3, 4}}) {
 		t.Errorf("%v", got)
 	}

@@ -51,8 +51,7 @@ func (ReportLogs) command() {}
 type LogReport struct {
 	ID          kafkaproto.TopicPartition
 	LeaderEpoch kafkaproto.LeaderEpoch // the partition's current epoch
-	// Unusable is set if the log is offline or has corrupt ranges. The remaining fields are set only in the second case,
-	// and not by brokers of release 0.5.0 and earlier.
+	// Unusable is set if the log is offline or has corrupt ranges. The remaining fields are set only in the second case.
 	Unusable   bool
 	Start, End kafkaproto.Offset
 	Epochs     []EpochEnd // newest first, starting with the epoch of the last record
@@ -373,7 +372,7 @@ func (c *logComparison) reported(broker int32) bool {
 //   - It would rely on a single crashed log, and the controller has just become active. The whole cluster may be starting,
 //     so the missing brokers get coldStartWait to register.
 //   - A running broker has not reported yet, so its report should arrive soon. The wait ends after a session timeout,
-//     because brokers of older releases send no reports.
+//     so that a broker which sends none cannot block the partition.
 func (c *logComparison) mustWait(d *decision, e election, rules topicRules) bool {
 	o := c.outage(d.defaults, rules)
 	if o.Reason != Electing && (!o.Temporary || d.runningTime.Sub(c.firstJoined) < d.defaults.ReturnWait) || !rules.unclean && c.longestIsCorrupt() {

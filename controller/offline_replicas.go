@@ -28,7 +28,7 @@ import (
 // log in place of a candidate's while the partition has other replicas (partition/dirs.go).
 //
 // An offline follower leaves the ISR and ELR through ReplicasCorrupted. So does a leader that another replica can
-// replace, if that command arrives first. Controllers of release 0.5.0 and earlier support only that way.
+// replace, if that command arrives first.
 
 // offline reports whether the broker cannot serve the replica at all. A log with corrupt ranges is not offline: it is
 // reported with its offsets, and can serve its other records.

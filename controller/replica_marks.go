@@ -171,7 +171,7 @@ func (u UnprovenReplicas) obsoleteMarks(events []Event) (removals []Event) {
 // markAtRegistration returns the mark of one replica of the registering broker. latest is nil for a new broker.
 func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c RegisterBroker, latest *Broker, unflushed bool) replicaMark {
 	if c.Previous == nil || len(p.Replicas) == 1 {
-		return unmarked // an older release, or there is no other log to compare with
+		return unmarked // the broker is being unregistered, or there is no other log to compare with
 	}
 	// A disk that was unmounted for a while has missed broker epochs but no records, so it is not stale (lost_replicas.go).
 	sameDirectories := latest != nil && shareDirectory(latest.Directories, c.Directories)
@@ -196,7 +196,7 @@ func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c R
 // election.
 //
 //   - A replica that is still a candidate and not in sync keeps the mark of the registration.
-//   - A replica cannot be a witness if its broker sends no log reports (an older release), if it may have lost
+//   - A replica cannot be a witness if its broker is being unregistered, if it may have lost
 //     records, or if it is a proven candidate.
 //   - Any other replica is a witness if it has just left an ISR whose remaining members are silent, or if it was one
 //     before this restart.

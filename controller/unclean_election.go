@@ -10,7 +10,7 @@ import (
 // An unclean election loses the records that no running replica has, and no others. Kafka elects the first live replica
 // in assignment order, whereas this controller elects the most complete one. Every replica of a leaderless partition
 // reports its log (log_comparison.go), and the election waits for the reports of all running replicas. It waits at most
-// a session timeout for each, because brokers of older releases may send none.
+// a session timeout for each, so that a broker which sends none cannot block the partition.
 
 // ErrElectionPending is the result of an unclean election that is waiting for a running replica. The caller should
 // retry the request.

@@ -24,25 +24,10 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 	return c
 }
 
-// versionOf returns the version in which a command and its result are sent. For a registration and an ISR change, that is the oldest
-// version with all the fields that are set, because the active controller may run the previous release.
+// versionOf returns the version in which a command and its result are sent. Both sides derive it from the command. The result of an ISR
+// change is an event's encoding, so its version 1 is used only where the feature level allows protectors.
 func versionOf(c Command) uint64 {
 	if a, ok := c.(AlterPartition); ok && !slices.ContainsFunc(a.Partitions, func(r AlterPartitionRow) bool { return len(r.Protectors) > 0 }) {
-		return 0
-	}
-	if r, ok := c.(RegisterBroker); ok {
-		switch {
-		case r.AllUnflushed, r.Killed:
-			return 5
-		case len(r.Unflushed) > 0:
-			return 4
-		case r.Previous != nil:
-			return 3
-		case r.Site.Address != "":
-			return 2
-		case r.Features != nil:
-			return 1
-		}
 		return 0
 	}
 	return commandCodecs[commandKind(c)].newest
@@ -74,7 +59,8 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(0, 5),
+	// Fallback for release 0.10.0: it sends versions 3 and 4 of a registration that needs no later field.
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerResult) { c.int64(&a.Epoch) }).versions(3, 5),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatResult),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),

@@ -15,19 +15,13 @@ func codeRegisterBroker(c *coder, v *RegisterBroker) {
 	codeListeners(c, &v.Listeners)
 	sliceOf(c, &v.Directories, (*coder).uuid)
 	c.bool(&v.Clean)
-	if c.version >= 1 {
-		sliceOf(c, &v.Features, codeFeatureRange)
+	sliceOf(c, &v.Features, codeFeatureRange)
+	codeSite(c, &v.Site)
+	if v.Previous == nil {
+		v.Previous = &PreviousRun{}
 	}
-	if c.version >= 2 {
-		codeSite(c, &v.Site)
-	}
-	if c.version >= 3 {
-		if c.reading {
-			v.Previous = &PreviousRun{}
-		}
-		c.int64(&v.Previous.Epoch)
-		c.bool(&v.Previous.CleanShutdown)
-	}
+	c.int64(&v.Previous.Epoch)
+	c.bool(&v.Previous.CleanShutdown)
 	if c.version >= 4 {
 		sliceOf(c, &v.Unflushed, func(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) })
 	}

@@ -23,9 +23,9 @@ var exchanges = []struct {
 }{
 	{CreateCluster{ID: [16]byte{1}}, "AQIDAAAAAAAAAAAAAAAAAA"},
 	{TakeOver{}, nil},
-	{RegisterBroker{ID: 3, Incarnation: [16]byte{4}, Rack: ptr("r"), Listeners: []Listener{{"A", "SSL", "h", 1}}, Directories: [][16]byte{{5}}, Clean: true},
+	{RegisterBroker{ID: 3, Incarnation: [16]byte{4}, Rack: ptr("r"), Listeners: []Listener{{"A", "SSL", "h", 1}}, Directories: [][16]byte{{5}}, Clean: true, Previous: &PreviousRun{}},
 		RegisterBrokerResult{Epoch: 1 << 40}},
-	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerResult{Epoch: 1}},
+	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}, Previous: &PreviousRun{}}, RegisterBrokerResult{Epoch: 1}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerResult{Epoch: 8}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerResult{Epoch: 8}},
 	{AlterPartition{Partitions: []AlterPartitionRow{{}, {Protectors: []int32{1, 2, 3}}}}, []AlterPartitionResult{{Partition: &Partition{Protectors: []int32{1, 2, 3}}}}},
@@ -183,30 +183,26 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 }
 
 func TestNewerCommandVersionIsUnsupported(t *testing.T) {
-	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 6}, {13, 0}, {0, 0}} {
+	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 2}, {3, 6}, {13, 0}, {0, 0}} {
 		if _, err := DecodeCommand(data); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			t.Errorf("%v: %v", data, err)
 		}
 	}
 }
 
-// A controller of the first release reads version 0 of a registration, and no other.
-func TestRegistrationWithoutFeaturesUsesVersion0(t *testing.T) {
-	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Features: NewImage().FeaturesToRegister()})
-	if err != nil || data[0] != 3 || data[1] != 0 {
-		t.Errorf("% x, %v", data, err)
+func TestRegistrationOfThePreviousReleaseIsDecoded(t *testing.T) {
+	sent := RegisterBroker{ID: 3, Clean: true, Previous: &PreviousRun{Epoch: 7}}
+	data, err := EncodeCommand(nil, sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data[1] = 3
+	const laterFields = 3 // bytes
+	if got, err := DecodeCommand(data[:len(data)-laterFields]); err != nil || !reflect.DeepEqual(got, sent) {
+		t.Errorf("version 3 is decoded as %+v, %v", got, err)
 	}
 }
 
-// A controller of release 0.4.0 reads registrations up to version 3.
-func TestOnlyUnflushedTopicsNeedVersion4OfARegistration(t *testing.T) {
-	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Clean: true, Previous: &PreviousRun{}})
-	if err != nil || data[1] != 3 {
-		t.Errorf("% x, %v", data, err)
-	}
-}
-
-// A controller of release 0.6.0 reads only version 0.
 func TestOnlyProtectorsNeedVersion1OfAlterPartition(t *testing.T) {
 	data, err := EncodeCommand(nil, AlterPartition{Partitions: []AlterPartitionRow{{ISR: []ISRMember{{1, 2}}}}})
 	if err != nil || data[1] != 0 {

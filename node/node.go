@@ -268,7 +268,6 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Events: n.session.watchElections(n.metrics.QuorumEvents()), Logger: n.log, ServeClient: n.serveClusterConn, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, NoFastFencing: !n.settings.fastFencing, Timeouts: quorumTimeouts(n.o.Config),
 		InterBrokerListener: probedListener(n.o.Config, n.settings.interBroker),
-		DefaultSession:      n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
 		OnBootstrapWait:     func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },
 		OnFatal:             func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	}

@@ -110,23 +110,6 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 	var deadline time.Time // counts from the first rejection, because there may be no controller before that
 	for {
 		reply, err := s.submit(ctx, c)
-		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && (c.Killed || c.AllUnflushed) { // an older controller supports neither
-			c.Clean = c.Clean && !c.AllUnflushed
-			c.Killed = false
-			c.AllUnflushed = false
-			continue
-		}
-		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && len(c.Unflushed) > 0 { // an older controller does not support Unflushed
-			c.Clean = false
-			c.Unflushed = nil
-			continue
-		}
-		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && c.Previous != nil { // an older controller does not support Previous
-			latest, known := n.quorum.Image().Broker(c.ID)
-			c.Clean = c.Clean && !(known && c.Previous.Stale(latest))
-			c.Previous = nil
-			continue
-		}
 		if err == nil {
 			s.epoch.Store(reply.(controller.RegisterBrokerResult).Epoch)
 			for _, d := range n.dirs {

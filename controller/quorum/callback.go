@@ -96,15 +96,7 @@ func (c *callbacks) confirm(s *stream, caller hello, challenge string) error {
 	if !ok {
 		return errUnconfirmed
 	}
-	conn, resp, err := s.dialPeer(address, caller.serverID(), purposeCallback, dialTimeout)
-	if resp.Rejection == unknownPurpose(purposeCallback) {
-		// The controller's release has no callbacks. Only the controller itself can have sent this rejection, so the
-		// connection is accepted. Otherwise a rolling upgrade could not begin with the brokers.
-		if _, ok := s.repeats.allow(resp.Rejection); ok {
-			s.log.Warn("cluster listener: raft connections are unauthenticated until the controllers are upgraded", "controller", address)
-		}
-		return nil
-	}
+	conn, _, err := s.dialPeer(address, caller.serverID(), purposeCallback, dialTimeout)
 	if err != nil {
 		return errors.Join(errUnconfirmed, err)
 	}
@@ -142,15 +134,12 @@ func (c *callbacks) controllerAddress(s *stream, server string) (string, bool) {
 // locate returns the address of server if it is the controller at address, or the leader according to that controller.
 func locate(s *stream, address, server string) (string, bool) {
 	conn, resp, err := s.dialPeer(address, "", purposeFollow, probeTimeout)
-	if err == nil {
-		defer conn.Close()
-	}
-	// The controller identifies itself even if it rejects the connection, as a release without metadata followers does.
-	if resp.Purpose == purposeFollow && resp.serverID() == server {
-		return address, true
-	}
 	if err != nil {
 		return "", false
+	}
+	defer conn.Close()
+	if resp.serverID() == server {
+		return address, true
 	}
 	_, _ = conn.Write(frame{id: ^uint64(0), kind: notifyIndex}.bytes()) // after an error the read fails, too
 	first, err := readFrame(timeoutReader{conn})

@@ -202,8 +202,8 @@ func (d *divergence) poll(ctx context.Context, index uint64, own fingerprint) (m
 	return majority, !majority.known() && counts[fingerprint{}] > 0
 }
 
-// requestFingerprint returns a node's fingerprint after an entry. It returns false if the node does not respond, has
-// diverged itself, or runs a release without checksums.
+// requestFingerprint returns a node's fingerprint after an entry. It returns false if the node does not respond, or has
+// diverged itself.
 func requestFingerprint(ctx context.Context, l *link, index uint64) (f fingerprint, ok bool) {
 	request, _ := json.Marshal(index) // cannot fail
 	response, err := l.request(ctx, reqChecksum, request, nil)
@@ -240,9 +240,6 @@ func (d *divergence) fingerprintAt(index uint64) fingerprint {
 	return q.fsm.recent.fingerprintAt(index)
 }
 
-// entriesReplaced begins the reason for a divergence that the node's own log can repair.
-const entriesReplaced = "the cluster has replaced entries that this node has applied"
-
 // logTruncated is called before Raft truncates the log from an index on. Entries below an installed snapshot may be
 // leftovers that were never applied, so only a comparison can tell.
 func (d *divergence) logTruncated(from uint64) {
@@ -250,7 +247,7 @@ func (d *divergence) logTruncated(from uint64) {
 	switch {
 	case r == nil || from > r.AppliedIndex():
 	case from > d.installed.Load():
-		d.declare(fmt.Errorf("%s: %d to %d", entriesReplaced, from, r.AppliedIndex()))
+		d.declare(fmt.Errorf("the cluster has replaced entries that this node has applied: %d to %d", from, r.AppliedIndex()))
 	default:
 		d.compareSoon()
 	}

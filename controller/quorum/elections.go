@@ -161,8 +161,6 @@ func (e *elections) pause() bool {
 //
 //   - has a more up-to-date log, or the same log and a lower ID. That voter is the candidate.
 //   - still has a leader. Then only this node has lost contact, and a new term would depose a working leader.
-//   - runs a release before 0.4.0. It reports no status to compare, and its Raft timers are short enough to start the
-//     election.
 //   - has not responded to this node's last vote request yet. The vote may be waiting for that voter's disk, and a new
 //     term would waste it.
 //
@@ -180,7 +178,7 @@ func (e *elections) shouldCampaign(stable time.Duration) bool {
 	statuses := e.survey(voters)
 	for id, status := range statuses {
 		better := own.before(status.Log) || own == status.Log && id < q.id
-		if better || status.HasLeader || status.Process == 0 || q.transport.awaitsVote(id) {
+		if better || status.HasLeader || q.transport.awaitsVote(id) {
 			return false
 		}
 	}

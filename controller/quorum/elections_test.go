@@ -92,7 +92,6 @@ func TestLeaseEndsWithTheShortestSessionOfAnyVoter(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		_, quorums := openThreeWith(t, func(o *Options) {
-			o.DefaultSession = true
 			if o.NodeID == 3 {
 				o.Defaults.SessionTimeout = time.Minute
 			}
@@ -102,12 +101,8 @@ func TestLeaseEndsWithTheShortestSessionOfAnyVoter(t *testing.T) {
 			return q.stream.standby.link(quorums[1].id) != nil && q.stream.standby.link(quorums[2].id) != nil
 		})
 		beat(t, q, register(t, q, 1))
-		if left := time.Until(q.Lease()); left <= oldDefaultSession || left > time.Minute {
+		if left := time.Until(q.Lease()); left <= time.Minute/2 || left > time.Minute {
 			t.Errorf("the lease lasts %v, but a voter would fence the broker after a minute", left)
-		}
-		q.stream.standby.recordSession(quorums[1].id, hello{})
-		if got := q.stream.standby.leaseDuration(); got != oldDefaultSession {
-			t.Errorf("with a voter of an older release, the lease lasts %v", got)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // collectFeatures adds the features that each member supports to an UpdateFeatures command. It probes the members every
-// time, because a member may have been restarted with another release, and the registrations of the first release do
+// time, because a member may have been restarted with another release, and the registrations at level 0 do
 // not include features.
 func (q *Quorum) collectFeatures(u controller.UpdateFeatures) controller.UpdateFeatures {
 	u.Controller = q.options.NodeID

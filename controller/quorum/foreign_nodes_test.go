@@ -161,7 +161,7 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 		for _, req := range []struct {
 			kind byte
 			body []byte
-		}{{reqCommand, nil}, {reqCommand, []byte{0, 0, 0, 1, 0xff, 0xff}}, {reqJoin, nil}, {reqJoin, []byte{1, 200, 'x'}}, {reqJoin, []byte("\x01\x03abc")}, {99, nil}} {
+		}{{1, nil}, {reqTimedCommand, nil}, {reqTimedCommand, append(make([]byte, commandLimitsBytes+4), 0xff, 0xff)}, {reqJoin, nil}, {reqJoin, []byte{1, 200, 'x'}}, {reqJoin, []byte("\x01\x03abc")}, {99, nil}} {
 			f, err := l.request(testContext(t), req.kind, req.body, nil)
 			if err != nil || f.kind != respFailure {
 				t.Errorf("%d %q: %+v, %v", req.kind, req.body, f, err)
@@ -262,11 +262,11 @@ func requestDirectly(t *testing.T, to *Quorum, c controller.Command) frame {
 	}
 	l := newLink(conn)
 	defer l.close()
-	body, err := controller.EncodeCommand([]byte{0, 0, 10, 0}, c)
+	body, err := controller.EncodeCommand(nil, c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := l.request(testContext(t), reqCommand, body, nil)
+	f, _, err := l.command(testContext(t), body, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

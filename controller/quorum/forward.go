@@ -147,9 +147,6 @@ func timeout(ctx context.Context) time.Duration {
 	return maxForwardTimeout
 }
 
-// millisLeft returns the timeout of reqCommand. It is at least 1.
-func millisLeft(ctx context.Context) uint32 { return uint32(max(timeout(ctx).Milliseconds(), 1)) }
-
 // numberHeartbeat returns the next number if c is a routine heartbeat of this node's broker, and otherwise 0.
 func (w *forwarder) numberHeartbeat(c controller.Command) uint64 {
 	if h, ok := c.(controller.BrokerHeartbeat); !ok || h.ID != w.q.options.NodeID || h.WantFenced || h.WantShutdown {

@@ -118,7 +118,7 @@ func TestRequestWithoutResponseHasUnknownOutcome(t *testing.T) {
 		l, requests, server := fakeLeader(t)
 		result := make(chan error, 1)
 		go func() {
-			_, err := l.request(testContext(t), reqCommand, []byte("x"), nil)
+			_, err := l.request(testContext(t), reqTimedCommand, []byte("x"), nil)
 			result <- err
 		}()
 		<-requests
@@ -126,7 +126,7 @@ func TestRequestWithoutResponseHasUnknownOutcome(t *testing.T) {
 		if err := <-result; err != errUnknownOutcome {
 			t.Errorf("%v", err)
 		}
-		if _, err := l.request(testContext(t), reqCommand, nil, nil); err != errNotSent {
+		if _, err := l.request(testContext(t), reqTimedCommand, nil, nil); err != errNotSent {
 			t.Errorf("on a connection that is gone: %v", err)
 		}
 	})
@@ -138,7 +138,7 @@ func TestLinkMatchesOutOfOrderResponses(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range 5 {
 			all.Go(func() {
-				f, err := l.request(testContext(t), reqCommand, []byte{byte(i)}, nil)
+				f, err := l.request(testContext(t), reqTimedCommand, []byte{byte(i)}, nil)
 				if err != nil || len(f.body) != 1 || f.body[0] != byte(i) {
 					t.Errorf("%d: %v, %v", i, f, err)
 				}
@@ -157,7 +157,7 @@ func TestLinkMatchesOutOfOrderResponses(t *testing.T) {
 		all.Wait()
 		short, cancel := context.WithCancel(t.Context())
 		go func() { <-requests; cancel() }()
-		if _, err := l.request(short, reqCommand, nil, nil); !errors.Is(err, context.Canceled) {
+		if _, err := l.request(short, reqTimedCommand, nil, nil); !errors.Is(err, context.Canceled) {
 			t.Errorf("given up: %v", err)
 		}
 	})
@@ -169,7 +169,7 @@ func TestRequestToReplacedLeaderIsAbandoned(t *testing.T) {
 		l, requests, _ := fakeLeader(t)
 		lost := make(chan struct{})
 		go func() { <-requests; close(lost) }()
-		if _, err := l.request(testContext(t), reqCommand, nil, lost); err != errUnknownOutcome {
+		if _, err := l.request(testContext(t), reqTimedCommand, nil, lost); err != errUnknownOutcome {
 			t.Errorf("%v", err)
 		}
 	})

@@ -13,9 +13,8 @@ type frame struct {
 	body []byte
 }
 
-// Kinds of requests. Those named notify have no response.
+// Kinds of requests. Those named notify have no response. Kind 1 is retired.
 const (
-	reqCommand      byte = 1 // the caller's timeout in milliseconds (4 bytes), then the command; only with earlier releases
 	reqDescribe     byte = 2
 	reqJoin         byte = 3  // see joinRequest
 	notifyAddress   byte = 4  // the address of the caller's cluster listener

@@ -48,7 +48,7 @@ func FuzzDecodeLog(f *testing.F) {
 
 // FuzzFrame checks that any input is either rejected, or read within bounds and encoded to the same bytes again.
 func FuzzFrame(f *testing.F) {
-	f.Add(frame{7, reqCommand, []byte("body")}.bytes())
+	f.Add(frame{7, reqTimedCommand, []byte("body")}.bytes())
 	f.Add([]byte("\x00\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		in, err := readFrame(bytes.NewReader(data))

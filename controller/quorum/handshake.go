@@ -140,14 +140,10 @@ func (h hello) rejection(caller hello) string {
 	case caller.NodeID == h.NodeID && caller.DirectoryID != h.DirectoryID:
 		return fmt.Sprintf("node id %d is taken", h.NodeID)
 	case caller.Purpose < purposeRaft || caller.Purpose > purposeSnapshot:
-		return unknownPurpose(caller.Purpose)
+		return fmt.Sprintf("unknown purpose %d", caller.Purpose)
 	}
 	return ""
 }
-
-// unknownPurpose returns the rejection for a purpose that a release does not support. Callers compare it, so the text
-// must not change.
-func unknownPurpose(purpose byte) string { return fmt.Sprintf("unknown purpose %d", purpose) }
 
 // permits reports whether a peer with this access may open a connection for a purpose.
 func permits(access nodes.Access, purpose byte) bool {

@@ -72,8 +72,7 @@ func (i *identities) checkTakeover(holder, successor raft.Server) error {
 	case i.probeIdentity(successor) != nil:
 		return errHolderUncertain
 	}
-	// Both addresses may lead to one process that advertises a new name. Older releases report no process ID, and count
-	// as one process.
+	// Both addresses may lead to one process that advertises a new name.
 	holderStatus, _ := q.statusOf(holder, false)
 	successorStatus, _ := q.statusOf(successor, false)
 	if holderStatus.Process != successorStatus.Process {

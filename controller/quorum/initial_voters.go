@@ -130,7 +130,7 @@ func (f bootstrapState) text() string {
 	return state + " " + f.voterList + " " + f.clusterID
 }
 
-// parseBootstrapState reverses text. It returns false for the response of a release that sends no state.
+// parseBootstrapState reverses text. It returns false for any other line.
 func parseBootstrapState(text string) (f bootstrapState, ok bool) {
 	state, tail, ok := strings.Cut(text, " ")
 	if !ok {
@@ -289,7 +289,7 @@ func (f *bootstrapper) evaluateProbes(voters []probeTarget, results []probeResul
 	for i, n := range voters {
 		a := results[i]
 		id := raft.ServerID(a.serverID())
-		other, hasState := a.Info.bootstrap, a.Info.hasBootstrap
+		other := a.Info.bootstrap
 		node := fmt.Sprintf("node %d at %s", a.NodeID, n.address)
 		switch {
 		case errors.Is(a.err, errRejected):
@@ -303,14 +303,12 @@ func (f *bootstrapper) evaluateProbes(voters []probeTarget, results []probeResul
 			return nil, "", nil
 		case seen[id] != "":
 			return nil, "", fmt.Errorf("%s and %s both resolve to node %d: list each node once", seen[id], n.address, a.NodeID)
-		case hasState && other.clusterID == "" && local.clusterID != "" && f.q.options.fromBackup():
+		case other.clusterID == "" && local.clusterID != "" && f.q.options.fromBackup():
 			missing = node + " was not restored from the backup"
-		case hasState && other.clusterID != local.clusterID:
+		case other.clusterID != local.clusterID:
 			missing = fmt.Sprintf("%s has %s, but this node has %s: all need the same CLUSTER_ID, or none", node, describeClusterID(other.clusterID), describeClusterID(local.clusterID))
-		case hasState && other.voterList != local.voterList:
+		case other.voterList != local.voterList:
 			missing = node + " has a different node list, was restored from a different backup, or only one of the two nodes was imported from Kafka"
-		case !hasState && n.id < 0:
-			missing = node + " runs a version that needs controller.quorum.voters"
 		}
 		seen[id] = n.address
 		address := n.address

@@ -112,9 +112,7 @@ func (e *enrollment) sendJoin(address string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	if q.options.MayFollow && !q.hasRaftState() {
-		if err := e.sendJoinFrame(ctx, l, reqJoinOrFollow); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
-			return err
-		} // otherwise the member or the leader runs a release without metadata followers
+		return e.sendJoinFrame(ctx, l, reqJoinOrFollow)
 	}
 	return e.sendJoinFrame(ctx, l, reqJoin)
 }

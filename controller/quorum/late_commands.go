@@ -40,8 +40,6 @@ import (
 //
 // A heartbeat that changes nothing needs only meet its deadline. Rejecting it after a short pause of the controller would endanger
 // sessions, and its sender computes the lease from the time of sending anyway.
-//
-// Earlier releases send no reading, and are sent reqCommand, whose timeout starts on arrival.
 
 const (
 	// minArrivalWindow is the window on a fast network. It is the longest that a broken connection normally delays Submit.
@@ -89,15 +87,12 @@ func parseCommandLimits(b []byte) commandLimits {
 	return commandLimits{parseClockReading(b), time.Duration(binary.BigEndian.Uint64(b[clockReadingBytes:]))}
 }
 
-// splitCommand returns the client and the encoded command of a reqCommand or reqTimedCommand.
+// splitCommand returns the client and the encoded command of a reqTimedCommand.
 func splitCommand(f frame) (client requester.Client, command []byte, ok bool) {
-	switch {
-	case f.kind == reqCommand && len(f.body) >= 4:
-		return client, f.body[4:], true
-	case f.kind == reqTimedCommand && len(f.body) >= commandLimitsBytes:
-		return cutClient(f.body[commandLimitsBytes:])
+	if len(f.body) < commandLimitsBytes {
+		return client, nil, false
 	}
-	return client, nil, false
+	return cutClient(f.body[commandLimitsBytes:])
 }
 
 // inboundClock is the receiver's clock for one connection.
@@ -135,7 +130,6 @@ type remoteClock struct {
 	reading   clockReading
 	received  time.Time // zero if there is no reading
 	roundTrip time.Duration
-	absent    bool // the receiver runs a release without reqTimedCommand
 }
 
 // record stores the reading in the response to a ping.
@@ -143,7 +137,7 @@ func (c *remoteClock) record(response frame, sent time.Time) {
 	_, payload, _ := response.splitIndex()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.absent = response.kind != respValue || len(payload) < clockReadingBytes; !c.absent {
+	if response.kind == respValue && len(payload) >= clockReadingBytes {
 		c.reading = parseClockReading(payload)
 		c.received = time.Now()
 		c.roundTrip = c.received.Sub(sent)
@@ -154,33 +148,29 @@ func (c *remoteClock) record(response frame, sent time.Time) {
 func (c *remoteClock) usable() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.absent || !c.received.IsZero() && time.Since(c.received) < maxReadingAge
+	return !c.received.IsZero() && time.Since(c.received) < maxReadingAge
 }
 
-// now returns a time that the receiver's clock has reached, and the window for a first attempt. ok is false for an earlier release.
-func (c *remoteClock) now() (reading clockReading, window time.Duration, ok bool) {
+// now returns a time that the receiver's clock has reached, and the window for a first attempt.
+func (c *remoteClock) now() (reading clockReading, window time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	age := time.Since(c.received)
 	reading = c.reading
 	reading.elapsed += age - age/clockDrift
-	return reading, minArrivalWindow + 2*c.roundTrip, !c.absent
+	return reading, minArrivalWindow + 2*c.roundTrip
 }
 
 // command sends an encoded command, and resends it for as long as it arrives too late. Its errors are those of request. With an error,
-// the command may still enter the controller's queue until the time that is returned, which is zero if it cannot, or if there is no limit.
+// the command may still enter the controller's queue until the time that is returned, which is zero if it cannot.
 func (l *link) command(ctx context.Context, command []byte, abort <-chan struct{}) (_ frame, mayArriveUntil time.Time, _ error) {
 	for attempt := 0; ; attempt++ {
 		if attempt > 0 || !l.clock.usable() {
-			if _, err := l.request(ctx, reqPing, nil, abort); err != nil {
+			if _, err := l.request(ctx, reqPing, nil, abort); err != nil || !l.clock.usable() {
 				return frame{}, time.Time{}, errNotSent
 			}
 		}
-		now, window, ok := l.clock.now()
-		if !ok {
-			f, err := l.request(ctx, reqCommand, append(binary.BigEndian.AppendUint32(nil, millisLeft(ctx)), command...), abort)
-			return f, time.Time{}, err
-		}
+		now, window := l.clock.now()
 		left := timeout(ctx)
 		if left <= 0 {
 			return frame{}, time.Time{}, errNotSent

@@ -232,20 +232,3 @@ func TestQueuedCommandIsNotExecutedAfterItsDeadline(t *testing.T) {
 		}
 	})
 }
-
-func TestEarlierReleaseGetsCommandsWithoutLimits(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		l, requests, server := fakeLeader(t)
-		go func() {
-			_, _ = server.Write(responseFrame(<-requests, 0, nil, nil).bytes()) // the ping
-			f := <-requests
-			if f.kind != reqCommand || string(f.body[4:]) != "command" {
-				t.Errorf("received %+v", f)
-			}
-			_, _ = server.Write(responseFrame(f, 0, nil, nil).bytes())
-		}()
-		if f, _, err := l.command(testContext(t), []byte("command"), nil); err != nil || f.kind != respValue {
-			t.Errorf("%+v, %v", f, err)
-		}
-	})
-}

@@ -40,11 +40,11 @@ func TestNodeInfoKeepsItsWireFormat(t *testing.T) {
 
 func TestNodeInfoOfOtherReleases(t *testing.T) {
 	t.Parallel()
-	first := controller.ParseFeatures("")
+	none := []controller.FeatureRange{}
 	for text, want := range map[string]nodeInfo{
-		"":               {features: first},
-		"\nsession=soon": {features: first},
-		"\nrestore=none\nlater=x y z\nchallenge=ABC": {features: first, restore: &restoreInfo{id: "none"}, challenge: "ABC"},
+		"":               {features: none},
+		"\nsession=soon": {features: none},
+		"\nrestore=none\nlater=x y z\nchallenge=ABC": {features: none, restore: &restoreInfo{id: "none"}, challenge: "ABC"},
 	} {
 		if got := parseNodeInfo(text); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: parsed %+v, want %+v", text, got, want)

@@ -67,10 +67,7 @@ type Options struct {
 	// metadata.
 	MustExist bool
 	Defaults  controller.Defaults
-	// DefaultSession means that Defaults.SessionTimeout was not configured, so voters of older releases use their own
-	// default.
-	DefaultSession bool
-	Timeouts       Timeouts
+	Timeouts  Timeouts
 	// NoFastFencing makes this node wait for the timeouts even if a broker or the controller refuses connections.
 	NoFastFencing bool
 	// InterBrokerListener is the name of the listener on which followers reach their leaders (broker_probe.go).

@@ -24,7 +24,6 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -43,9 +42,6 @@ const (
 	// reloadTimeout limits the transfer of a snapshot, including the time that the controller needs to take it.
 	reloadTimeout = 5 * time.Minute
 )
-
-// errNoSnapshotService means that the active controller runs a release that cannot send its snapshot on request.
-var errNoSnapshotService = errors.New("the active controller runs an earlier release")
 
 // reloader replaces this node's metadata with the active controller's.
 type reloader struct {
@@ -96,9 +92,6 @@ func (q *Quorum) DivergedImages() (images []*controller.Image) {
 }
 
 // run is step 2. If this node wins an election meanwhile, it hands the leadership over, with its log.
-//
-// During a rolling upgrade the controller may be unable to send a snapshot. If Raft has corrected the node's log, the node
-// then rebuilds the metadata from that. Otherwise it waits for an upgraded controller.
 func (r *reloader) run() {
 	q := r.q
 	for q.stream.pause(reloadPoll) {
@@ -109,9 +102,6 @@ func (r *reloader) run() {
 		}
 		r.fetching.Store(true)
 		err := r.fetch(leader)
-		if reason, _, _ := readMarker(&q.options, reloadFile); errors.Is(err, errNoSnapshotService) && strings.HasPrefix(reason, entriesReplaced) {
-			err = removeMarker(&q.options, reloadFile)
-		}
 		if err == nil {
 			q.stop(fmt.Errorf("%w: restarting with the metadata of node %d", controller.ErrDiverged, leader.id))
 			return
@@ -124,10 +114,7 @@ func (r *reloader) run() {
 // fetch stores the controller's snapshot in replacementDir.
 func (r *reloader) fetch(leader leadership) error {
 	q := r.q
-	conn, response, err := q.stream.dialPeer(leader.address, leader.server, purposeSnapshot, dialTimeout)
-	if response.Rejection == unknownPurpose(purposeSnapshot) {
-		return errNoSnapshotService
-	}
+	conn, _, err := q.stream.dialPeer(leader.address, leader.server, purposeSnapshot, dialTimeout)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 //   - Both nodes have been in a cluster, and their Timeline.RestoreID differs. A file stores that ID, because a
 //     starting node has no metadata until it reaches its quorum.
 //   - The caller starts from a restored directory for the first time, and the cluster did not begin at the same restore
-//     point, or this broker has registered there before. Older releases do not report their fork, so the node also
+//     point, or this broker has registered there before. A node without metadata cannot report that, so the caller also
 //     checks the metadata once it has received it.
 
 const restoreIDFile = "restore-id"

@@ -60,7 +60,7 @@ func TestRestoredDirectoryJoinsOnlyItsOwnCluster(t *testing.T) {
 			}
 		}
 
-		// A cluster of an older release does not report its fork in its hello, so its metadata decides.
+		// A node without metadata does not report its restore point in its hello, so the metadata decides later.
 		joined := &Quorum{options: late.options, fsm: original.fsm}
 		if err := (&restoreGuard{q: joined}).admit(); !errors.Is(err, errForeignRestore) {
 			t.Errorf("with the original's metadata: %v", err)

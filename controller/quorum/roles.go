@@ -11,9 +11,7 @@ package quorum
 //   - A node that has lost its directory replaces its old member. The pending role preserves its role while neither is
 //     in the configuration.
 //
-// A pending role is deleted as soon as the configuration agrees with it, and it never demotes a voter. Leaders of
-// releases up to 0.3.0 replay pending roles but do not update them, so a permanent record could contradict a change
-// that such a leader has made since.
+// A pending role is deleted as soon as the configuration agrees with it, and it never demotes a voter.
 
 import (
 	"context"

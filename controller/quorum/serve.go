@@ -125,7 +125,7 @@ func (s *inboundConn) respond(f frame) {
 
 func (s *inboundConn) handle(ctx context.Context, f frame) frame {
 	switch f.kind {
-	case reqCommand, reqTimedCommand:
+	case reqTimedCommand:
 		return s.command(ctx, f)
 	case reqDescribe:
 		state, err := s.q.describe()
@@ -160,10 +160,8 @@ func (s *inboundConn) command(ctx context.Context, f frame) frame {
 	if !s.q.leader.isActiveController() {
 		return frame{id: f.id, kind: respNotLeader}
 	}
-	var wait time.Duration
-	if f.kind == reqCommand {
-		wait = time.Duration(binary.BigEndian.Uint32(f.body)) * time.Millisecond
-	} else if wait = s.timeLeft(parseCommandLimits(f.body), c); wait <= 0 {
+	wait := s.timeLeft(parseCommandLimits(f.body), c)
+	if wait <= 0 {
 		return frame{id: f.id, kind: respExpired}
 	}
 	renews := s.caller.Purpose == purposeHeartbeat && s.associateBroker(c)

@@ -248,7 +248,7 @@ func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responde
 	for {
 		sent := time.Now()
 		request, cancel := context.WithTimeout(ctx, max(pingTimeout, q.options.Timeouts.withDefaults().Fetch))
-		_, err := l.request(request, reqPing, nil, q.closing) // an older release responds with an error frame, which also counts
+		_, err := l.request(request, reqPing, nil, q.closing)
 		timedOut := request.Err() != nil
 		cancel()
 		if err != nil && timedOut {
@@ -291,9 +291,6 @@ func (s *standby) link(id raft.ServerID) *link {
 
 // MajorityStopped reports whether so many voters refuse standby connections that no controller can be active. It does not block.
 func (q *Quorum) MajorityStopped() bool {
-	if v := q.follower.view.Load(); v != nil && !v.rolesKnown {
-		return false // the stopped members may be observers
-	}
 	voters := votersOf(q.servers())
 	s := q.stream.standby
 	s.mu.Lock()
@@ -307,23 +304,12 @@ func (q *Quorum) MajorityStopped() bool {
 	return stopped > 0 && len(voters)-stopped <= len(voters)/2
 }
 
-// oldDefaultSession is the default of broker.session.timeout.ms up to 0.4.0.
-const oldDefaultSession = 3 * time.Second
-
-// recordSession stores the session timeout in a voter's hello. Releases up to 0.4.0 send none. They are assumed to have this node's
-// configuration, which for an unset property means their own default.
+// recordSession stores the session timeout in a voter's hello.
 func (s *standby) recordSession(id raft.ServerID, response hello) {
-	session, ok := response.Info.session, response.Info.hasSession
-	s.reachability.expectPings(id, ok) // the same release introduced pings and the session line
-	if !ok {
-		session = s.q.options.Defaults.Session()
-		if s.q.options.DefaultSession {
-			session = oldDefaultSession
-		}
-	}
+	s.reachability.expectPings(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sessions[id] = session
+	s.sessions[id] = response.Info.session
 	s.slowFencing[id] = response.Info.noFastFencing
 }
 

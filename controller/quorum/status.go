@@ -12,8 +12,7 @@ import (
 
 const statusTimeout = probeTimeout
 
-// nodeStatus is the response to reqStatus, which any node serves without a leader. It is zero for a node of a release
-// before 0.4.0.
+// nodeStatus is the response to reqStatus, which any node serves without a leader.
 type nodeStatus struct {
 	Process   uint64      `json:"process"` // random for each start, never 0
 	Log       logPosition `json:"log"`
@@ -60,9 +59,14 @@ func requestStatus(ctx context.Context, l *link, withEpoch bool, abort <-chan st
 		request = []byte{1}
 	}
 	f, err := l.request(ctx, reqStatus, request, abort)
-	if _, body, ok := f.splitIndex(); err == nil && ok && f.kind == respValue {
-		err = json.Unmarshal(body, &status)
+	if err != nil {
+		return status, err
 	}
+	_, body, ok := f.splitIndex()
+	if !ok || f.kind != respValue {
+		return status, errUnknownOutcome
+	}
+	err = json.Unmarshal(body, &status)
 	return status, err
 }
 
@@ -82,8 +86,7 @@ func (s *inboundConn) status(f frame) frame {
 		_, status.CallerEpoch = q.brokerEpochs(s.caller.NodeID)
 	}
 	if q.fatal.failed() {
-		// The log would look empty. So it would after an error response, which callers take for a release without this request.
-		_ = s.conn.Close()
+		_ = s.conn.Close() // the log would look empty
 	}
 	body, err := json.Marshal(status)
 	return responseFrame(f, 0, body, err)

@@ -3,7 +3,6 @@ package quorum
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -219,7 +218,7 @@ func (m *modelledBroker) register() {
 // submit tries each controller until one responds.
 func (m *modelledBroker) submit(c controller.Command) any {
 	b := m.c.b
-	body, _ := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, 60_000), c)
+	body, _ := controller.EncodeCommand(nil, c)
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); m.at = (m.at + 1) % len(m.c.addresses) {
 		if b.Context().Err() != nil {
 			return nil
@@ -232,7 +231,7 @@ func (m *modelledBroker) submit(c controller.Command) any {
 			}
 			m.link = newLink(conn)
 		}
-		f, _ := m.link.request(b.Context(), reqCommand, body, nil)
+		f, _, _ := m.link.command(b.Context(), body, nil)
 		if _, payload, ok := f.splitIndex(); ok && f.kind == respValue {
 			resp, _ := controller.DecodeResult(c, payload)
 			return resp

@@ -32,8 +32,7 @@ const (
 // mustFollow reports whether a joining node must be a metadata follower instead of a member. All of these must hold:
 //
 //   - The quorum has no vacancy for it, either as a voter, if it is to be one, or as an observer.
-//   - The cluster's feature level supports Sites. Until then, nodes of older releases may be running, which cannot
-//     serve followers.
+//   - The cluster's feature level supports Sites, by which followers find each other.
 //   - Its node ID is not a member's. A member stays one, even with a new directory.
 func mustFollow(image *controller.Image, servers []raft.Server, id raft.ServerID, vote bool) bool {
 	voters := len(votersOf(servers))
@@ -95,33 +94,26 @@ func sourcesOf(self int32, members []raft.Server, followers []*controller.Broker
 type view struct {
 	leader  leadership
 	members []raft.Server // including the leader
-	// rolesKnown is false if the view has passed through a node of release 0.4.0 or older. All members then look like
-	// voters.
-	rolesKnown bool
 }
 
-// viewWithRoles is the version of a view that also lists the non-voting members. It is sent in the otherwise unused
-// high watermark field.
+// Fallback for release 0.10.0: it ignores the roles in a view unless the otherwise unused high watermark field has this value.
 const viewWithRoles = 1
 
 // currentView returns the view that this node sends to others.
 func (q *Quorum) currentView(leader leadership) view {
 	if v := q.follower.view.Load(); v != nil {
-		return view{leader: leader, members: v.members, rolesKnown: v.rolesKnown}
+		return view{leader: leader, members: v.members}
 	}
-	return view{leader: leader, members: q.servers(), rolesKnown: true}
+	return view{leader: leader, members: q.servers()}
 }
 
-// bytes encodes the view as a QuorumState. Its Voters are all members, because older releases read only that list, and
-// all nodes must compute the same tree from it. Its Observers repeat the non-voting ones.
+// bytes encodes the view as a QuorumState. Its Voters are all members, in the order from which all nodes compute the same tree.
+// Its Observers repeat the non-voting ones.
 func (v view) bytes() []byte {
-	s := controller.QuorumState{LeaderID: v.leader.id, LeaderEpoch: int32(v.leader.term)}
-	if v.rolesKnown {
-		s.HighWatermark = viewWithRoles
-	}
+	s := controller.QuorumState{LeaderID: v.leader.id, LeaderEpoch: int32(v.leader.term), HighWatermark: viewWithRoles}
 	for _, server := range v.members {
 		s.Voters = append(s.Voters, quorumMember(server))
-		if v.rolesKnown && server.Suffrage != raft.Voter {
+		if server.Suffrage != raft.Voter {
 			s.Observers = append(s.Observers, quorumMember(server))
 		}
 	}
@@ -131,7 +123,6 @@ func (v view) bytes() []byte {
 // parseView decodes a view. It returns false if the bytes are malformed, or if the leader is not among the members.
 func parseView(b []byte) (v view, ok bool) {
 	s, err := controller.DecodeQuorumState(b)
-	v.rolesKnown = s.HighWatermark >= viewWithRoles
 	nonvoters := map[string]bool{}
 	for _, m := range s.Observers {
 		nonvoters[serverID(m.ID, m.DirectoryID)] = true

@@ -70,7 +70,7 @@ func (f *follower) acceptView(body []byte) bool {
 func (f *follower) setView(v *view) {
 	old := f.view.Swap(v)
 	f.sourceLost.Store(false)
-	same := old != nil && v != nil && old.rolesKnown == v.rolesKnown && slices.Equal(old.members, v.members)
+	same := old != nil && v != nil && slices.Equal(old.members, v.members)
 	if !same {
 		f.q.stream.standby.membersChanged()
 	}

@@ -246,7 +246,7 @@ func TestRunningFollowerIsPromotedToVoter(t *testing.T) {
 	})
 }
 
-func TestNoMetadataFollowersWhileOlderReleasesMayRun(t *testing.T) {
+func TestNoMetadataFollowersBelowTheirFeatureLevel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		if mustFollow(controller.NewImage(), slices.Repeat([]raft.Server{{Suffrage: raft.Nonvoter}}, 20), "7.x", false) {
 			t.Error("a node is told to follow")
@@ -300,21 +300,9 @@ func TestFollowerCountsOnlyVotersInAStoppedMajority(t *testing.T) {
 	})
 }
 
-func TestViewWithoutRolesProvesNoStoppedMajority(t *testing.T) {
+func TestViewKeepsTheRoles(t *testing.T) {
 	members := []raft.Server{{ID: raft.ServerID(serverID(1, [16]byte{1}))}, {ID: raft.ServerID(serverID(2, [16]byte{2})), Suffrage: raft.Nonvoter}}
-	for _, rolesKnown := range []bool{false, true} {
-		body := view{leader: leadership{id: 1}, members: members, rolesKnown: rolesKnown}.bytes()
-		if state, err := controller.DecodeQuorumState(body); err != nil || len(state.Voters) != len(members) {
-			t.Fatalf("release 0.4.0 would read the members %v, error %v", state.Voters, err)
-		}
-		v, ok := parseView(body)
-		if !ok {
-			t.Fatal("the view does not parse")
-		}
-		q := &Quorum{stream: &stream{standby: &standby{notListening: map[raft.ServerID]bool{members[0].ID: true, members[1].ID: true}}}}
-		q.follower.view.Store(&v)
-		if got := q.MajorityStopped(); got != rolesKnown {
-			t.Errorf("with roles known: %t, MajorityStopped returned %t", rolesKnown, got)
-		}
+	if v, ok := parseView(view{leader: leadership{id: 1}, members: members}.bytes()); !ok || !slices.Equal(v.members, members) {
+		t.Errorf("the view is parsed as %+v", v)
 	}
 }

@@ -20,21 +20,18 @@ const reachabilityPoll = 250 * time.Millisecond
 type reachability struct {
 	mu sync.Mutex
 	// unpinged counts each voter's consecutive polls with a Raft response but no ping. Polls are counted instead of time, because a pause
-	// of this process leaves the pings unread. A voter has an entry only if its release sends pings.
+	// of this process leaves the pings unread. A voter has an entry once this node has connected to it.
 	unpinged map[raft.ServerID]int
 }
 
-// expectPings records whether a voter's release sends pings, according to its hello. Reconnecting to the voter does not
-// restart the count.
-func (r *reachability) expectPings(id raft.ServerID, expected bool) {
+// expectPings starts counting for a voter. Reconnecting to the voter does not restart the count.
+func (r *reachability) expectPings(id raft.ServerID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.unpinged == nil {
 		r.unpinged = map[raft.ServerID]int{}
 	}
-	if !expected {
-		delete(r.unpinged, id)
-	} else if _, ok := r.unpinged[id]; !ok {
+	if _, ok := r.unpinged[id]; !ok {
 		r.unpinged[id] = 0
 	}
 }

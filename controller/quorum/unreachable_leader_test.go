@@ -9,14 +9,13 @@ import (
 func TestOnlyRespondingVotersWithoutPingsAreCutOff(t *testing.T) {
 	const limit = 3
 	var r reachability
-	for _, id := range []raft.ServerID{"blocked", "pinging", "down", "downgraded"} {
-		r.expectPings(id, true)
+	for _, id := range []raft.ServerID{"blocked", "pinging", "down"} {
+		r.expectPings(id)
 	}
-	r.expectPings("downgraded", false)
 	responds := func(id raft.ServerID) bool { return id != "down" }
 	for i, want := range []int{0, 0, 0, 1, 1} {
 		r.pinged("pinging")
-		r.expectPings("blocked", true)
+		r.expectPings("blocked")
 		if got := r.poll(responds, limit); got != want {
 			t.Errorf("poll %d: %d voters are cut off, want %d", i, got, want)
 		}

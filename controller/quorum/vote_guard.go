@@ -80,8 +80,7 @@ type voterPoll struct {
 // node.
 //
 // The guard is off on a node that started without Raft state, which has nothing to forget, and on one that has caught
-// up with a leader. It is also off if a responding voter runs a release that does not report its log, unless a rollback
-// is certain. Otherwise it uses two conditions:
+// up with a leader. Otherwise it uses two conditions:
 //
 //   - upToDate: no responding voter is ahead of the candidate, and peer has responded to the latest poll. A peer that
 //     takes part in the election is running, so its status must be checked for a rollback first.
@@ -99,9 +98,6 @@ func (g *voteGuard) allows(peer raft.ServerID, log logPosition) bool {
 	allRespond := g.voters != nil
 	upToDate := true
 	for id, v := range g.voters {
-		if v.responds && v.status.Process == 0 && !g.rolledBack {
-			return true // an older release does not report its log
-		}
 		allRespond = allRespond && v.responds
 		if v.responds && log.before(v.status.Log) || !v.responds && id == peer {
 			upToDate = false
@@ -210,14 +206,13 @@ func (g *voteGuard) isRolledBack() bool {
 }
 
 // electionLacksVoter reports whether rule 3 is due: the term has not been raised yet, a majority is running, and some
-// voter is not. It is not due if a voter knows a leader, which a higher term would depose, or if a voter runs a release
-// without the guard.
+// voter is not. It is not due if a voter knows a leader, which a higher term would depose.
 func (g *voteGuard) electionLacksVoter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	running := 1
 	for _, v := range g.voters {
-		if v.status.HasLeader || v.responds && v.status.Process == 0 {
+		if v.status.HasLeader {
 			return false
 		}
 		if v.responds {

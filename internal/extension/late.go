@@ -130,7 +130,6 @@ var CommandRules = []Rule[string]{
 // QuorumRules covers the requests and notifications in controller/quorum/frame.go, by the names of their constants.
 var QuorumRules = []Rule[string]{
 	{[]string{"reqTimedCommand"}, "Carries a controller command."},
-	{[]string{"reqCommand"}, "The same to or from release 0.5.0 or earlier, without an arrival window."},
 	{
 		[]string{"reqJoin", "reqJoinOrFollow"},
 		"Changes no member's role, and replaces no address or directory whose holder responds. It can add a removed node again.",
