@@ -3,7 +3,6 @@ package partition
 // This file drives package ackclaim: it passes it a follower's fetch responses, and sends its updates. A leader consults it in withholdsAck.
 
 import (
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,7 +16,7 @@ import (
 	"github.com/streambus/streambus/partition/replication"
 )
 
-// claimSweepInterval is how often the claims of this node are checked for idleness, and unsupported updates are repeated.
+// claimSweepInterval is how often the claims of this node are checked for idleness.
 const claimSweepInterval = 500 * time.Millisecond
 
 // claimView returns the inputs for the decisions of p.claim. p.mu is held.
@@ -80,7 +79,6 @@ type claimSender struct {
 
 	mu      sync.Mutex
 	waiting []*Partition // for the next round
-	repeats []*Partition // for the round after the next sweep
 	swept   bool         // the next round also visits the claims in the metadata
 	// These have been added since the last sweep, in the interval before it, and before that.
 	recent, earlier, overdue []*Partition
@@ -134,10 +132,6 @@ func (s *claimSender) noteOverdue() {
 func (s *claimSender) sendRound() {
 	s.mu.Lock()
 	partitions, swept := s.waiting, s.swept
-	if swept {
-		partitions = append(partitions, s.repeats...)
-		s.repeats = nil
-	}
 	s.waiting = nil
 	s.swept = false
 	s.mu.Unlock()
@@ -187,8 +181,7 @@ func (s *claimSender) send(partitions []*Partition) {
 		return
 	}
 	value, err := m.submit(c)
-	unsupported := errors.Is(err, kafkaproto.ErrUnsupportedVersion) // expected until the controller is upgraded
-	if err != nil && !unsupported {
+	if err != nil {
 		m.reportRetry("update_claims", err, "partitions", len(due))
 		env.Sleep(m.ctx, m.env.Clock, proposalBackoff)
 		s.mu.Lock()
@@ -204,17 +197,10 @@ func (s *claimSender) send(partitions []*Partition) {
 			continue // the metadata will end its leader epoch
 		}
 		p.mu.Lock()
-		p.claim.Responded(c.Updates[i], !unsupported)
+		p.claim.Responded(c.Updates[i])
 		if f := p.follower; f != nil {
 			f.claimed.Store(p.claim.Active())
 		}
 		p.unlockAndNotify(false)
-	}
-	if unsupported {
-		s.note.update(slices.Clone(due))
-		s.mu.Lock()
-		s.repeats = append(s.repeats, due...)
-		s.mu.Unlock()
-		s.sweeper.WakeAfter(claimSweepInterval)
 	}
 }

@@ -1,7 +1,7 @@
 package partition
 
-// A leader that cannot get its claim stored must not stop serving acks=1, because there may be no controller for hours, or one of release
-// 0.8.0. It notes the claim in its log directories instead. No election waits for such a claim. But it survives a restart, so the replica
+// A leader that cannot get its claim stored must not stop serving acks=1, because there may be no controller for hours.
+// It notes the claim in its log directories instead. No election waits for such a claim. But it survives a restart, so the replica
 // still reports the records that it has to truncate.
 
 import (

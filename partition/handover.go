@@ -122,7 +122,6 @@ type handoverRun struct {
 	limit, grace time.Duration
 	// These are on the clock of Manager.elapsed, so that a pause of the whole cluster does not end the wait.
 	began, lastProgress time.Duration
-	lagging             int // partitions without successors whose ISR has not caught up
 }
 
 // partitionHandover is one partition of a request.
@@ -137,7 +136,7 @@ type partitionHandover struct {
 	workWait time.Duration // how long it has waited for the WorkGate
 }
 
-// handOver responds with the choices as they are made. If the request names no successors, it responds once.
+// handOver responds with the choices as they are made. It makes none for FinishAppends, which names no successors.
 func (m *Manager) handOver(ctx context.Context, req handover.Request, respond func(handover.Response)) {
 	millis := func(n int64) time.Duration {
 		return time.Duration(min(max(n, 0), handoverTimeout.Milliseconds())) * time.Millisecond
@@ -164,9 +163,6 @@ func (m *Manager) handOver(ctx context.Context, req handover.Request, respond fu
 		if len(pending) > 0 {
 			env.Sleep(ctx, m.env.Clock, delay)
 		}
-	}
-	if len(req.Partitions) > 0 && len(req.Partitions[0].Successors) == 0 {
-		respond(handover.Response{Lagging: r.lagging, CatchingUp: r.lagging > 0 && m.elapsed()-r.lastProgress < r.limit/2})
 	}
 }
 
@@ -208,7 +204,7 @@ func (r *handoverRun) poll(h *partitionHandover, canceled bool) (_ handover.Choi
 	}
 	h.state.choosing--
 	switch {
-	case len(h.Successors) == 0: // the controller waits for all partitions
+	case len(h.Successors) == 0: // FinishAppends waits for all partitions
 		h.state.until = max(h.state.until, r.began+r.limit+r.grace)
 	case choice.Successor != handover.NoSuccessor:
 		h.state.until = max(h.state.until, now+r.grace)
@@ -293,11 +289,7 @@ func (r *handoverRun) choose(h *partitionHandover, progress handoverProgress, no
 	if len(h.Successors) > 0 {
 		return progress.choose()
 	}
-	gaveUp := replicated < progress.end && (progress.stalled || progress.overdue)
-	if gaveUp {
-		r.lagging++
-	}
-	return handover.Choice{Successor: handover.NoSuccessor}, replicated >= progress.end || gaveUp
+	return handover.Choice{Successor: handover.NoSuccessor}, replicated >= progress.end || progress.stalled || progress.overdue
 }
 
 // endHandover ends the state handingOver if nothing keeps it any longer. It returns the time at which to check again, or 0. p.mu is held.

@@ -42,16 +42,18 @@ func TestHandoverWaitsForFollowersWithinItsLimit(t *testing.T) {
 		t.Run(policy, func(t *testing.T) {
 			testwait.Bubble(t, func(t *testing.T) {
 				c, p := behindCluster(t, policy, 1, 2, 3)
-				if got := p.manager.handOverAll(handoverOf(p)); got.Lagging != 1 {
-					t.Errorf("with an isolated follower: %+v", got)
+				began := time.Now()
+				p.manager.handOverAll(handoverOf(p))
+				if waited := time.Since(began); waited < 2*time.Second || waited > 3*time.Second {
+					t.Errorf("with an isolated follower, the wait takes %v", waited)
 				}
 				if got := p.manager.handOverAll(handoverOf(p, 2, 3)); got.Choices[0] != (handover.Choice{Successor: 3, End: 2}) || got.WaitedMillis > 500 {
 					t.Errorf("with a second successor: %+v", got)
 				}
 				c.net.isolate(2, false)
-				got := p.manager.handOverAll(handoverOf(p))
-				if end := c.on(2, p.id).log().Ends().Written; got.Lagging != 0 || end != 2 {
-					t.Errorf("%+v, and the follower's log ends at %d", got, end)
+				p.manager.handOverAll(handoverOf(p))
+				if end := c.on(2, p.id).log().Ends().Written; end != 2 {
+					t.Errorf("the follower's log ends at %d", end)
 				}
 			})
 		})

@@ -19,8 +19,8 @@ type Marker struct {
 	// Version is the transaction protocol version. From version 2, ProducerEpoch is the epoch of the next transaction,
 	// not of the one that ends.
 	Version int16
-	// Conditional is set if the marker may end only the transaction with that Token (marker_tokens.go). It is not set by a
-	// coordinator of an earlier release, or by an operator who aborts a hanging transaction.
+	// Conditional is set if the marker may end only the transaction with that Token (marker_tokens.go). It is not set by an
+	// operator who aborts a hanging transaction.
 	Conditional bool
 	Token       uint64 // 0 if the coordinator has none
 	// DecidedAt is when the coordinator decided the transaction, or 0. Under version 1, a restore from a backup matches markers with

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"errors"
 	"maps"
 	"slices"
 
@@ -35,9 +34,7 @@ func (r *offlineReporter) run() {
 	if err != nil {
 		r.worker.Wake()
 	}
-	if !errors.Is(err, kafkaproto.ErrUnsupportedVersion) { // expected until the controller is upgraded
-		m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
-	}
+	m.reportRetry("report_offline_replicas", err, "partitions", len(ids))
 	env.Sleep(m.ctx, m.env.Clock, maxReportInterval)
 }
 

@@ -26,7 +26,7 @@ func (d *driver) requestHandover(m *controller.Machine, req handover.Request) {
 	x := handover.Begin(req, clock.Now(), q.options.Defaults.Session(), q.RoundTrip())
 	err := q.exchangeHandover(x, func(r handover.Result) {
 		if slices.ContainsFunc(r.Choices, func(c handover.Choice) bool { return c.LosesRecords }) {
-			q.options.Logger.Warn(incompleteHandover, "broker", req.Leader, "error", handover.ErrLagging)
+			q.options.Logger.Warn(incompleteHandover, "broker", req.Leader, "error", "the followers have not caught up")
 		}
 		d.deliverHandover(m, r)
 	})

@@ -2,8 +2,6 @@ package handover
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"time"
 )
@@ -43,9 +41,6 @@ func Begin(req Request, now time.Time, sessionTimeout, roundTrip time.Duration) 
 	}
 }
 
-// ErrLagging is the failure of a broker of release 0.7.0, which does not say which followers are behind.
-var ErrLagging = errors.New("the followers have not caught up")
-
 // Run sends the request, and calls deliver for each response until all partitions have a choice.
 func (x *Exchange) Run(conn io.ReadWriter, deliver func(Result)) error {
 	body, err := json.Marshal(x.Request)
@@ -57,22 +52,13 @@ func (x *Exchange) Run(conn io.ReadWriter, deliver func(Result)) error {
 		var resp Response
 		err = responses.Decode(&resp)
 		if err == nil {
-			err = x.receive(resp, deliver)
+			x.receive(resp, deliver)
 		}
 	}
 	return err
 }
 
-func (x *Exchange) receive(resp Response, deliver func(Result)) error {
-	if len(resp.Choices) == 0 {
-		if resp.Lagging > 0 {
-			return fmt.Errorf("%w in %d partitions", ErrLagging, resp.Lagging)
-		}
-		resp.WaitedMillis = x.Request.WaitMillis
-		for i, p := range x.Request.Partitions {
-			resp.Choices = append(resp.Choices, Choice{Index: i, Successor: p.Successors[0]})
-		}
-	}
+func (x *Exchange) receive(resp Response, deliver func(Result)) {
 	result := Result{Request: x.Request.ID, Expires: x.sent.Add(time.Duration(resp.WaitedMillis)*time.Millisecond + x.grace/2)}
 	for _, c := range resp.Choices {
 		if c.Index < 0 || c.Index >= len(x.decided) || x.decided[c.Index] {
@@ -85,7 +71,6 @@ func (x *Exchange) receive(resp Response, deliver func(Result)) error {
 		result.Choices = append(result.Choices, c)
 	}
 	deliver(result)
-	return nil
 }
 
 // Failure returns the result for the partitions that have no choice after Run has failed. With retry, the controller asks again.

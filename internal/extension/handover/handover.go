@@ -1,9 +1,6 @@
 // Package handover has the messages of extension.LeaderHandover, with which the active controller has a broker choose the successors of
 // its leaderships, and the controller's side of the exchange. The controller sends one Request as JSON, and the broker one Response after
 // another until it has chosen for every partition. controller/handover.go describes the procedure.
-//
-// Release 0.7.0 knows no successors. As a broker, it sends one Response, when the whole ISR of all partitions has caught up. As a
-// controller, it expects that.
 package handover
 
 import "time"
@@ -46,15 +43,10 @@ func (p Partition) TopicID() (id [16]byte) {
 	return id
 }
 
-// Response has the choices for some partitions, or the result of a request without successors.
+// Response has the choices for some partitions.
 type Response struct {
 	Choices      []Choice `json:"choices,omitempty"`
 	WaitedMillis int64    `json:"waited_ms,omitempty"`
-
-	// Lagging counts the partitions whose followers still lack records.
-	Lagging int `json:"lagging"`
-	// CatchingUp means that the followers have made progress during the wait, so that repeating the request is worthwhile.
-	CatchingUp bool `json:"catching_up,omitempty"`
 }
 
 // Choice is the end of one partition's handover.

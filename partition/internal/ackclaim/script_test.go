@@ -24,7 +24,7 @@ import (
 //	verify offset=n [deleted]
 //	truncate to=n [reset]
 //	next [after=duration] [stored]    the sender looks for an update
-//	respond [unsupported]             to the last update
+//	respond                           to the last update
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := script{now: 1}
@@ -40,7 +40,7 @@ type script struct {
 }
 
 var (
-	phaseNames  = [...]string{"unneeded", "opening", "opening-noted", "open", "unverified", "closing", "closing-unsupported"}
+	phaseNames  = [...]string{"unneeded", "opening", "opening-noted", "open", "unverified", "closing"}
 	changeNames = [...]string{1: "opened", "kept", "truncated", "unverified"}
 )
 
@@ -108,7 +108,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 			report(true, fmt.Sprintf("send %s epoch=%d offset=%d noted=%t", changeNames[u.Change], u.LeaderEpoch, u.Offset, u.Noted))
 		}
 	case "respond":
-		c.Responded(s.sent, !d.HasArg("unsupported"))
+		c.Responded(s.sent)
 	default:
 		d.Fatalf(t, "unknown command %s", d.Cmd)
 	}

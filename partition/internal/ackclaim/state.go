@@ -34,9 +34,8 @@ const (
 	openingNoted // it acknowledges because its disk has the claim, and still repeats its update
 	open
 
-	unverified         // a follower with a claim has yet to compare its log with the leader's
-	closing            // it truncates no acknowledged record until the controller has stored the result
-	closingUnsupported // it truncates because the controller runs release 0.8.0, and still repeats its update
+	unverified // a follower with a claim has yet to compare its log with the leader's
+	closing    // it truncates no acknowledged record until the controller has stored the result
 )
 
 // State is what a replica knows about its claim.
@@ -79,7 +78,6 @@ func (s *State) Noted() bool { return s.noted }
 func (s *State) Covers() bool { return s.phase == open || s.phase == openingNoted }
 
 func (s *State) isOpening() bool { return s.phase == opening || s.phase == openingNoted }
-func (s *State) isClosing() bool { return s.phase == closing || s.phase == closingUnsupported }
 
 // EndRole must precede Lead and Follow. r still has the role that ends.
 func (s *State) EndRole(r Replica) {
@@ -175,7 +173,7 @@ func (s *State) close(change controller.ClaimChange, offset kafkaproto.Offset) (
 // Next returns the update to send, if any. It also closes the claim of an idle leader, so it must be called periodically while the metadata
 // has one. stored looks that up, and is called last because it is slow.
 func (s *State) Next(now time.Duration, r Replica, stored func() bool) (_ controller.ClaimUpdate, due bool) {
-	if s.isClosing() || (r.Serves && s.isOpening()) {
+	if s.phase == closing || (r.Serves && s.isOpening()) {
 		return s.update, true
 	}
 	if !r.Serves {
@@ -198,18 +196,16 @@ func (s *State) Next(now time.Duration, r Replica, stored func() bool) (_ contro
 	return kept, true
 }
 
-// Responded handles an update that the controller has stored, or else does not support. It ignores one of another epoch.
-func (s *State) Responded(u controller.ClaimUpdate, stored bool) {
+// Responded handles an update that the controller has stored. It ignores one of another epoch.
+func (s *State) Responded(u controller.ClaimUpdate) {
 	switch {
 	case u.LeaderEpoch != s.update.LeaderEpoch:
-	case s.isOpening() && u.Change == controller.ClaimOpened && stored:
+	case s.isOpening() && u.Change == controller.ClaimOpened:
 		s.phase = open
 		s.noted = false
 		s.idleSince = 0
-	case s.isClosing() && stored:
+	case s.phase == closing:
 		s.phase = unneeded
 		s.noted = false
-	case s.isClosing():
-		s.phase = closingUnsupported
 	}
 }
