@@ -54,15 +54,8 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 		want := l.Producers()
 		closeEngine(t, e)
 		e = w.open(nil)
-		if l, _ = e.Log(l.id); indexHasDeltas(t, e) || !slices.Equal(l.Producers(), want) {
-			t.Error("a clean shutdown did not merge the delta")
+		if l, _ = e.Log(l.id); !slices.Equal(l.Producers(), want) {
+			t.Error("the producers differ after a clean shutdown with a delta")
 		}
 	})
-}
-
-func indexHasDeltas(t *testing.T, e *Engine) bool {
-	t.Helper()
-	state, err := e.index.EngineState()
-	must(t, err)
-	return state.HasDeltas
 }

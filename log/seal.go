@@ -242,9 +242,6 @@ func (s *sealer) run() {
 		if err == nil {
 			err = index.RetryRepaired(func() error { return s.trimAndSeal(f) })
 		}
-		if err == nil && f.last {
-			err = index.RetryRepaired(s.e.index.MergeDeltas)
-		}
 		if err != nil && s.e.Failed() == nil {
 			s.reportFailure(f, err)
 		}

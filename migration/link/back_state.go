@@ -35,37 +35,23 @@ type topicCopy struct {
 	Policy    *string `json:"policy,omitempty"`
 	Compacted bool    `json:"compacted,omitempty"` // the source's topic has been a compacted one during the copy
 	// Inherited has the marks of release 0.8.0. One applies until marksTopic has its successor.
-	Inherited map[int32]*copyback.Mark `json:"inherited,omitempty"`
-	continued bool                     // the topic has been Ready, so marksTopic may have such successors
+	Inherited map[int32]*copyback.Mark `json:"marks,omitempty"`
 }
 
-// storedTopicCopy is the JSON of a topicCopy. Release 0.8.0 reads its marks from Marks. Once they may be outdated, it finds a mark beyond
-// the source's log there. After a rollback, its `link back` then objects, instead of copying the records again.
-type storedTopicCopy struct {
-	topicCopyFields
-	Marks map[int32]*copyback.Mark `json:"marks,omitempty"`
-}
-
-type topicCopyFields topicCopy
-
+// beyondSourceLog is the offset of a mark with which releases 0.9.0 and 0.10.0 have replaced the inherited ones, after moving them to
+// another field.
 const beyondSourceLog = math.MaxInt64
 
-func (t *topicCopy) MarshalJSON() ([]byte, error) {
-	stored := storedTopicCopy{topicCopyFields(*t), map[int32]*copyback.Mark{0: {At: beyondSourceLog}}}
-	if !t.continued {
-		stored.Marks = t.Inherited
-		stored.Inherited = nil
-	}
-	return json.Marshal(stored)
-}
-
 func (t *topicCopy) UnmarshalJSON(text []byte) error {
-	var stored storedTopicCopy
+	type fields topicCopy
+	var stored struct {
+		fields
+		Moved map[int32]*copyback.Mark `json:"inherited"`
+	}
 	err := json.Unmarshal(text, &stored)
-	*t = topicCopy(stored.topicCopyFields)
-	t.continued = stored.Marks[0] != nil && stored.Marks[0].At == beyondSourceLog
-	if !t.continued {
-		t.Inherited = stored.Marks
+	*t = topicCopy(stored.fields)
+	if first := t.Inherited[0]; first != nil && first.At == beyondSourceLog {
+		t.Inherited = stored.Moved
 	}
 	return err
 }

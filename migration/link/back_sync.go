@@ -167,7 +167,6 @@ func (b *backRun) recordTopic(p *backPlan, t *backTopic, ready bool) (changed bo
 	case ready && (!copied.Ready || copied.Policy == nil || *copied.Policy != policy):
 		copied.Ready = true
 		copied.Policy = &policy
-		copied.continued = true
 	default:
 		return changed
 	}

@@ -22,10 +22,10 @@ type report struct {
 	Partitions        []partitionReport `json:"partitions"`
 	Problems          []string          `json:"problems,omitempty"`
 	Events            []string          `json:"events,omitempty"`
-	Groups            *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
+	Groups            *groupReport      `json:"groups,omitempty"` // see request.Groups
 	LateWrites        bool              `json:"late_writes,omitempty"`
 	Throttled         bool              `json:"throttled,omitempty"`       // the source has throttled a request within the last minute
-	Offsets           *offsetComparison `json:"offsets,omitempty"`         // see request.CompareOffsets; nil from earlier releases
+	Offsets           *offsetComparison `json:"offsets,omitempty"`         // see request.CompareOffsets
 	HidesTopics       bool              `json:"hides_topics,omitempty"`    // see wire.LinkLag.HidesInternalTopics
 	AccessCommands    []string          `json:"access_commands,omitempty"` // see wire.LinkLag
 	ConflictingGroups []string          `json:"conflicting_groups,omitempty"`

@@ -170,7 +170,7 @@ func (run *runningLink) requestGroupLags(ctx context.Context, image *controller.
 	inParallel(unfencedBrokers(image), maxConcurrentPartitions, func(id int32) {
 		part, err := callNode[report](ctx, run.source, id, opReport, r)
 		if err == nil && part.Groups == nil {
-			err = fmt.Errorf("broker %d runs an older release", id)
+			err = fmt.Errorf("the response of broker %d lacks the groups", id)
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/streambus/streambus/controller"
@@ -17,5 +18,17 @@ func TestProgressOfEarlierReleaseIsKept(t *testing.T) {
 	got := storedOf(l).encode()
 	if got != settingsAfterBack {
 		t.Errorf("the settings are stored again as %s", got)
+	}
+}
+
+// Releases 0.9.0 and 0.10.0 have moved the marks of release 0.8.0.
+func TestMovedMarksOfEarlierReleaseAreRead(t *testing.T) {
+	const placeholder = `"marks":{"0":{"next":0,"at":9223372036854775807}}`
+	for stored, want := range map[string]int{`{"inherited":{"0":{"next":4,"at":4}},` + placeholder + `}`: 1, `{` + placeholder + `}`: 0} {
+		var copied topicCopy
+		err := json.Unmarshal([]byte(stored), &copied)
+		if err != nil || len(copied.Inherited) != want || (want > 0 && copied.Inherited[0].At != 4) {
+			t.Errorf("%s is read as %+v, %v", stored, copied, err)
+		}
 	}
 }

@@ -52,14 +52,10 @@ func (s *source) checkOffsets(ctx context.Context, f *findings) {
 		f.object(fmt.Errorf("the source reports committed offsets that the mirror of %s lacks, for the groups %s, which would reread or skip records: "+
 			"run `streambus link recopy %[1]s`, or commit these offsets again", kafkaproto.OffsetsTopic, listOf(groups)))
 	}
-	if errors.Is(err, errCannotCompare) {
-		f.note("the groups' offsets were not compared with the source's: %v", errCannotCompare)
-	} else if err != nil {
+	if err != nil {
 		f.object(fmt.Errorf("cannot compare the groups' offsets with the source's: %s", summary(lines(err))))
 	}
 }
-
-var errCannotCompare = errors.New("a broker of this cluster runs an older release")
 
 func (s *source) compareOffsetsEverywhere(ctx context.Context) (groups []string, errs error) {
 	image := s.Quorum.Image()
@@ -72,7 +68,7 @@ func (s *source) compareOffsetsEverywhere(ctx context.Context) (groups []string,
 	inParallel(unfencedBrokers(image), maxConcurrentPartitions, func(id int32) {
 		r, err := callNode[report](ctx, s, id, opReport, request{CompareOffsets: true})
 		if err == nil && r.Offsets == nil {
-			err = errCannotCompare
+			err = fmt.Errorf("the response of broker %d lacks the comparison", id)
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -18,7 +18,7 @@ const placeholderField = "_empty"
 type change struct {
 	Value *decode.Shape `json:"value"`
 	Key   bool          `json:"key,omitempty"` // Value is the shape of a key
-	// Source identifies the record or message type. It is empty only in a change from a broker of release 0.4.0.
+	// Source identifies the record or message type.
 	Source string `json:"source,omitempty"`
 	Origin origin `json:"origin,omitempty"`
 	Traced bool   `json:"traced,omitempty"` // the shape has its aliases and later names from traceNames

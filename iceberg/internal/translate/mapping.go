@@ -7,7 +7,6 @@ import (
 
 	"github.com/streambus/streambus/iceberg/internal/datafile"
 	"github.com/streambus/streambus/iceberg/internal/spec"
-	"github.com/streambus/streambus/iceberg/internal/translate/decode"
 	"github.com/streambus/streambus/internal/schema/client"
 )
 
@@ -25,10 +24,6 @@ type history struct {
 	Source   string   `json:"source,omitempty"`  // the change.Source that added the column
 	Shared   bool     `json:"shared,omitempty"`  // another source writes to it too
 	Names    []string `json:"names,omitempty"`   // the field's former names
-
-	// Only release 0.4.0 reads these, to match Protobuf fields.
-	Tags    []string `json:"tags,omitempty"`
-	NamedBy uint32   `json:"named_by,omitempty"`
 }
 
 func parseMapping(text string) (mapping, error) {
@@ -71,14 +66,4 @@ func (h *history) addNames(current string, names ...string) {
 	names = slices.Concat(h.Names, names)
 	slices.Sort(names)
 	h.Names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == current })
-}
-
-// addLegacy notes what a broker of release 0.4.0 must find before it writes the field, and reports whether any of it was missing.
-func (h *history) addLegacy(column string, f *decode.Shape) bool {
-	before := len(h.Names) + len(h.Tags)
-	h.addNames(column, f.Aliases...)
-	if f.Tag != "" && !slices.Contains(h.Tags, f.Tag) {
-		h.Tags = append(h.Tags, f.Tag)
-	}
-	return len(h.Names)+len(h.Tags) != before
 }

@@ -66,7 +66,7 @@ func (m *matcher) familyOf(f *decode.Shape) string {
 	// A rename must not relabel the values of another record type. Versions of different subjects have no order, so those never return
 	// to a former name; they could rename a column back and forth for ever.
 	mayRename := func(h history) bool {
-		sole := !h.Shared && (h.Source == "" || m.e.Source == "" || h.Source == m.e.Source)
+		sole := !h.Shared && (h.Source == "" || h.Source == m.e.Source)
 		return sole && (m.e.Origin == originOwn && m.e.Traced || !slices.Contains(h.Names, f.Name))
 	}
 	for _, name := range f.Aliases {
@@ -123,12 +123,11 @@ func (m *matcher) pick(f *decode.Shape, family []int) int {
 }
 
 func (m *matcher) suits(column spec.Field, h history, f *decode.Shape) bool {
-	legacy := h.Source == "" || m.e.Source == "" // release 0.4.0 does not mark JSON text
+	legacy := h.Source == "" // release 0.4.0 does not mark JSON text
 	return canHold(column.Type, f, m.mayChange(h)) && (legacy || m.e.mapping.sameNotation(column, f))
 }
 
-// use notes that the schema writes to a column. A column without a Source stays without one, because a committer of release 0.4.0
-// could not store it.
+// use notes that the schema writes to a column. A column of release 0.4.0 stays without a Source.
 func (m *matcher) use(position int, f *decode.Shape) {
 	column := m.t.Fields[position]
 	h := m.history(position)
@@ -138,10 +137,6 @@ func (m *matcher) use(position int, f *decode.Shape) {
 		h.Foreign = false
 		h.Shared = h.Shared || h.Source != m.e.Source
 		h.Source = m.e.Source
-	case m.e.Source == "":
-		if !h.addLegacy(column.Name, f) {
-			return
-		}
 	case h.Source != "" && h.Source != m.e.Source && !h.Shared:
 		h.Shared = true
 	default:

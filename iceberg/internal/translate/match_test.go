@@ -199,7 +199,7 @@ func TestRegistryThatServesOnlySchemas(t *testing.T) {
 	f.expectTable("b int", `{"b":1} {"b":2} {"b":2}`)
 }
 
-// The mapping and the change are as release 0.4.0 wrote them.
+// The mapping is as release 0.4.0 wrote it.
 func TestTableOfEarlierReleaseContinues(t *testing.T) {
 	f := newFixture(t, true)
 	records := f.play(step{"", message("int32 a = 1;"), `{"a":1}`}, step{"", message("int32 b = 1;"), `{"b":2}`})
@@ -207,7 +207,5 @@ func TestTableOfEarlierReleaseContinues(t *testing.T) {
 	f.Layout.Mapping = legacy
 	f.add(records...)
 	expect(t, f.Layout.Mapping, legacy)
-	f.Layout = must(Evolve(f.Layout, []byte(`{"schema_id":3,"value":{"name":"","kind":15,"fields":[{"name":"b","tag":"M#1","kind":2},{"name":"c","tag":"M#2","kind":2}]}}`)))
-	expect(t, toJSON(must(parseMapping(f.Layout.Mapping))[11]), `{"tags":["M#2"]}`)
-	f.expectTable("value struct<b int, c int>", `{"value":{"b":1}} {"value":{"b":2}} {"value":{"b":1}} {"value":{"b":2}}`)
+	f.expectTable("value struct<b int>", `{"value":{"b":1}} {"value":{"b":2}} {"value":{"b":1}} {"value":{"b":2}}`)
 }

@@ -9,9 +9,6 @@ import (
 // producers as expensive as active ones. So a large table is stored as a base (indexkey.State) and a delta (indexkey.Delta) with the leader epochs
 // and the producers that have written since. A new base is written after any other change of the table, and when the deltas add up to a
 // quarter of it: the producers in a delta may have departed too.
-//
-// Releases up to 0.2.0 would read the base alone. So a clean shutdown merges all deltas, and until then stored.EngineState has a field that
-// makes those releases rebuild the index.
 
 // SetState stores the result of snapshot.
 func (b *Batch) SetState(id tp, encoded []byte, delta bool) {
@@ -50,33 +47,4 @@ func (x *Index) State(id tp) (*stored.LogState, error) {
 	s.Epochs = delta.Epochs
 	s.Table.ApplyDelta(delta.Producers())
 	return s, nil
-}
-
-// MergeDeltas replaces every base and its delta by a new base. It follows the last seal.
-func (x *Index) MergeDeltas() error {
-	if !x.hasDeltas.Load() {
-		return nil
-	}
-	b := x.NewBatch(nil, nil) // it changes no run
-	err := x.scan([]byte{indexkey.Delta}, []byte{indexkey.Delta + 1}, func(k, _ []byte) (bool, error) {
-		id, err := indexkey.DecodeLog(k)
-		if err != nil {
-			return false, err
-		}
-		state, err := x.State(id)
-		if err == nil {
-			b.SetState(id, state.Encode(), false)
-		}
-		return true, err
-	})
-	if err != nil {
-		return err
-	}
-	state, err := x.EngineState()
-	if err != nil {
-		return err
-	}
-	state.HasDeltas = false
-	b.set([]byte{indexkey.Engine}, state.Encode())
-	return b.Apply()
 }
