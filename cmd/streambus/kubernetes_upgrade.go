@@ -67,9 +67,6 @@ func checkUpgrade(ctx context.Context, client *kube.Client, target operations.Ta
 			return err
 		}
 	}
-	if name := brokers.LegacyConfigMap(); name != "" {
-		return client.KeepConfigMap(ctx, name)
-	}
 	return nil
 }
 

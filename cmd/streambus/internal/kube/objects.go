@@ -49,28 +49,12 @@ func (c *Client) EnsureSecret(ctx context.Context, name string) error {
 
 func (c *Client) checkSecretUnused(ctx context.Context, name string) error {
 	pods, err := list[Pod](ctx, c, c.path("/api/v1", "pods"), nil)
-	if hasReason(err, "Forbidden") { // the hooks of charts up to 0.4.0 may read only the StatefulSet
-		if set, setErr := c.StatefulSet(ctx, strings.TrimSuffix(name, "-cluster")); set == nil {
-			return setErr
-		}
-	}
 	for _, pod := range pods {
 		if pod.runsNode() && pod.volume("cluster").Secret.SecretName == name {
 			return fmt.Errorf("the Secret %[1]s is missing, and a new one would lock restarted nodes out of the cluster: restore it from a running pod with "+
 				"`kubectl -n %[2]s exec %[3]s -- cat /etc/streambus/cluster/secret | kubectl -n %[2]s create secret generic %[1]s --from-file=secret=/dev/stdin`, "+
 				"or delete all pods to start with a new one", name, c.namespace, pod.Metadata.Name)
 		}
-	}
-	return err
-}
-
-// KeepConfigMap exempts a ConfigMap from Argo CD's pruning, if it exists.
-func (c *Client) KeepConfigMap(ctx context.Context, name string) error {
-	annotations := map[string]string{"argocd.argoproj.io/sync-options": "Prune=false", "argocd.argoproj.io/compare-options": "IgnoreExtraneous"}
-	patch := map[string]any{"metadata": map[string]any{"annotations": annotations}}
-	err := c.do(ctx, http.MethodPatch, c.path("/api/v1", "configmaps/"+url.PathEscape(name)), patch, &struct{}{})
-	if hasReason(err, "NotFound") {
-		return nil
 	}
 	return err
 }

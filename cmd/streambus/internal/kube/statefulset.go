@@ -68,9 +68,8 @@ type Pod struct {
 }
 
 type volume struct {
-	Name      string
-	Secret    struct{ SecretName string }
-	ConfigMap struct{ Name string }
+	Name   string
+	Secret struct{ SecretName string }
 }
 
 type condition struct{ Type, Status string }

@@ -149,11 +149,6 @@ func (u *Upgrade) CheckLogDirs() error {
 	return nil
 }
 
-// LegacyConfigMap returns the ConfigMap that pods of the chart 0.4.0 or earlier mount, or "".
-func (u *Upgrade) LegacyConfigMap() string {
-	return u.Deployed.Spec.Template.volume("config").ConfigMap.Name
-}
-
 // Serving reports whether any node of the StatefulSet is ready.
 func (u *Upgrade) Serving() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(u.Pods)), (*Pod).serving)

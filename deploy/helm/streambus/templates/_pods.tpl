@@ -58,9 +58,8 @@ export STREAMBUS_SASL_PASSWORD=
 mechanism=
 {{- end }}
 {{- if .Values.sasl.secretName }}
-# Images up to 0.5.0 lack this mechanism.
 use_cluster_secret() {
-  [ -s /etc/streambus/cluster/secret ] && streambus topic list --help | grep -q STREAMBUS-NODE || return
+  [ -s /etc/streambus/cluster/secret ] || return
   mechanism=STREAMBUS-NODE
   user=node
   STREAMBUS_SASL_PASSWORD=$(cat /etc/streambus/cluster/secret)

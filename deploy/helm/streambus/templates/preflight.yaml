@@ -107,7 +107,6 @@ rules:
   {{- end }}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}], verbs: [patch]}
   {{- if not .Values.clusterSecret.secretName }}
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   {{- end }}
