@@ -161,8 +161,6 @@ func (s *Server) clientsOf(ctx context.Context, image *controller.Image, id int3
 	switch {
 	case err == nil:
 		return list, nil
-	case errors.Is(err, extension.Clients.ErrUnsupported):
-		return list, errors.New("it runs an older release, which does not track clients")
 	case ctx.Err() != nil:
 		return list, fmt.Errorf("no response within %v", clientListTimeout)
 	}

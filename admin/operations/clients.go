@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/internal/extension/clientlist"
@@ -65,12 +63,10 @@ func ListClients(ctx context.Context, t Target, o ListClientsOptions) (*ClientLi
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	resp, err := requestClients(ctx, client, req)
+	var resp clientlist.Response
+	err = requestFromAny(ctx, client, req, &resp)
 	if err != nil {
 		return nil, fmt.Errorf("list clients: %w", err)
-	}
-	if o.ByPrincipal && slices.ContainsFunc(resp.Clients, func(c clientlist.Client) bool { return c.Host != "" }) {
-		return nil, kafkaproto.ErrUnsupportedVersion.With("list clients: the broker runs release 0.9.0, which cannot add up clients by principal")
 	}
 	var errs []error
 	for _, gap := range resp.Gaps {
@@ -102,22 +98,4 @@ func requestFromAny(ctx context.Context, client *kgo.Client, req clientlist.Requ
 		}
 	}
 	return extension.Clients.Do(ctx, client, req, resp)
-}
-
-// requestClients sends the request to any broker. During a rolling upgrade, it looks for one that supports it.
-func requestClients(ctx context.Context, client *kgo.Client, req clientlist.Request) (resp clientlist.Response, err error) {
-	err = requestFromAny(ctx, client, req, &resp)
-	if !errors.Is(err, extension.Clients.ErrUnsupported) {
-		return resp, err
-	}
-	if len(client.DiscoveredBrokers()) == 0 {
-		_, _ = client.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}) // after a failure, err stands
-	}
-	for _, broker := range client.DiscoveredBrokers() {
-		other := extension.Clients.Do(ctx, broker, req, &resp)
-		if code, _ := extension.BrokerError(other); other == nil || code != nil {
-			return resp, other
-		}
-	}
-	return resp, err
 }

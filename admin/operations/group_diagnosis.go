@@ -35,7 +35,7 @@ func diagnoseGroups(ctx context.Context, client *kgo.Client, names []string, all
 		for i, name := range names[:n] {
 			var r diagnosis.Report
 			switch {
-			case errors.Is(err, extension.GroupDiagnosis.ErrUnsupported) || (len(resp.Diagnoses) == n && resp.Totals == nil):
+			case errors.Is(err, extension.GroupDiagnosis.ErrUnsupported):
 				r.Diagnosis = diagnosis.Unavailable(extension.GroupDiagnosis.ErrUnsupported.Error())
 			case err != nil || len(resp.Diagnoses) != n || len(resp.Totals) != n:
 				r.Diagnosis = diagnosis.Unavailable("the request for it failed: " + oneLine(orMissing(err).Error()))

@@ -69,10 +69,7 @@ func AskLink(ctx context.Context, t Target, r LinkRequest) (*LinkAnswer, error) 
 	response := &LinkAnswer{}
 	for _, seed := range client.SeedBrokers() {
 		if _, err = kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, seed); err == nil {
-			err = checkLinkMode(ctx, seed, r)
-			if err == nil {
-				err = explainLostResponse(r, CallLink(ctx, seed, r, response))
-			}
+			err = explainLostResponse(r, CallLink(ctx, seed, r, response))
 			break
 		}
 	}
@@ -90,20 +87,6 @@ func explainLostResponse(r LinkRequest, err error) error {
 		return err
 	}
 	return fmt.Errorf("the broker has not responded, so the outcome is unknown: see `streambus link describe %s`: %w", r.Name, err)
-}
-
-// checkLinkMode uses a dry run to detect a broker that would ignore the mode of a new link, as those of release 0.6.0 do.
-func checkLinkMode(ctx context.Context, to kmsg.Requestor, r LinkRequest) error {
-	if r.Op != "create" || r.Mode == "" || r.Settings.Readable {
-		return nil
-	}
-	r.DryRun = true
-	var response LinkAnswer
-	err := CallLink(ctx, to, r, &response)
-	if err == nil && response.Mode != r.Mode {
-		return errors.New("this broker does not support --mode: upgrade the cluster")
-	}
-	return err
 }
 
 // LinkAnswer is the response to every command about links.

@@ -31,7 +31,7 @@ const (
 	ArrivalWindow = 3 * time.Second
 	// maxProbeAge is how much of the window may have passed before the request is sent.
 	maxProbeAge = time.Second
-	// timedBit marks the correlation ID of a timed request. Release 0.6.0 sends no probes, and ignores the bit.
+	// timedBit marks the correlation ID of a timed request.
 	timedBit = 1 << 30
 	// windowPoll is how often step 4 looks for new leaders.
 	windowPoll = 10 * time.Millisecond

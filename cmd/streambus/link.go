@@ -145,7 +145,6 @@ The brokers store the link's credentials and never return them.`,
 		if r.Source == nil {
 			return usage(c, errors.New("name the source with --from or --from-profile"))
 		}
-		s.Readable = s.Readable || r.Mode == "readable" // brokers of release 0.6.0 ignore the mode
 		r.Back, err = back()
 		if err == nil && r.Mode == "" && !s.Readable && r.Back == nil && !r.Force {
 			lines := strings.Split(wire.ErrModeRequired.Error(), "\n")

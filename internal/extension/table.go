@@ -186,7 +186,7 @@ var Services = []*Service{
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
 	NodeStatus = &Service{Name: "health", BeforeReady: true, Late: readOnly}
-	// BriefStatus is NodeStatus without the production checks. Releases before 0.7.0 close the connection.
+	// BriefStatus is NodeStatus without the production checks.
 	BriefStatus = &Service{Name: "brief health", BeforeReady: true, Late: readOnly}
 	// SchemaRegistry carries reads and appends to the leader of _schemas (admin/registry/internal/store/transport.go).
 	SchemaRegistry = &Service{Name: "schema registry", Late: "An append needs the log end offset and leader epoch that its sender has read."}

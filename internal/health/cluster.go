@@ -88,7 +88,7 @@ const (
 	NodeStarting    NodeState = "starting"
 	NodeStopping    NodeState = "stopping"
 	NodeUnreachable NodeState = "unreachable"
-	NodeUnknown     NodeState = "unknown" // it runs but reports no status, as older releases do
+	NodeUnknown     NodeState = "unknown" // it runs but reports no status
 )
 
 // Node is the part of a node's status that reports include. It names no topic or group.
@@ -144,7 +144,7 @@ type NodeStatus struct {
 	ControllerRole bool `json:"controllerRole,omitempty"`
 	// CanGoBack is set if the node has the files for `import back`.
 	CanGoBack bool `json:"canGoBack,omitempty"`
-	// Compared covers the replicated partitions that the node leads. Releases before 0.7.0 omit it.
+	// Compared covers the replicated partitions that the node leads.
 	Compared *ComparedPartitions `json:"compared,omitempty"`
 
 	Stalls        []Stall       `json:"stalls,omitempty"`
@@ -159,7 +159,7 @@ type NodeStatus struct {
 	CorruptIndexes      []string           `json:"corruptIndexes,omitempty"`   // log directories
 	LateScrubs          []string           `json:"lateScrubs,omitempty"`       // log directories
 	Groups              []GroupLag         `json:"groups,omitempty"`
-	GroupObjectives     bool               `json:"groupObjectives,omitempty"` // false for a release that judges Groups by other rules
+	GroupObjectives     bool               `json:"groupObjectives,omitempty"` // Fallback for release 0.10.0: it ignores Groups without this
 	Links               []Link             `json:"links,omitempty"`
 	IdentityProviders   []IdentityProvider `json:"identityProviders,omitempty"`
 	UnknownGroupUsers   []string           `json:"unknownGroupUsers,omitempty"` // principals that were denied only for their unknown groups

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// GroupLag is a group with a diagnosis that health may report. Release 0.9.0 reads the same JSON.
+// GroupLag is a group with a diagnosis that health may report.
 type GroupLag struct {
 	Name  string `json:"name"`
 	State string `json:"state,omitempty"`
@@ -25,12 +25,6 @@ type GroupLag struct {
 }
 
 func (fs *findings) checkGroups(n *NodeStatus) {
-	if !n.GroupObjectives {
-		if fs.options.Groups && n.Broker && n.State == NodeUp {
-			fs.add(notChecked, n.object(), "its groups, because it runs an older release")
-		}
-		return
-	}
 	hidden := func(topic string) bool { return !fs.visible(Object{Kind: KindTopic, Name: topic}) }
 	for _, g := range n.Groups {
 		group, detail := Object{Kind: KindGroup, Name: g.Name}, g.Diagnosis

@@ -24,7 +24,7 @@ func TestGroupFindings(t *testing.T) {
 	} {
 		c.group.Name = "g"
 		fs := newFindings(Options{MayDescribe: func(_ Kind, name string) bool { return name != "secret" }})
-		fs.checkGroups(&NodeStatus{Groups: []GroupLag{c.group}, GroupObjectives: true})
+		fs.checkGroups(&NodeStatus{Groups: []GroupLag{c.group}})
 		got := ""
 		for _, f := range fs.list(ClusterChecks) {
 			got += fmt.Sprintf("%s%v", f.Check, f.Objects)
@@ -38,16 +38,14 @@ func TestGroupFindings(t *testing.T) {
 func TestGroupsDecideTheStatusOnlyOnRequest(t *testing.T) {
 	warning, undecided := GroupLag{Warning: true}, GroupLag{Undecided: true}
 	for _, c := range []struct {
-		groups     []GroupLag
-		objectives bool
-		want       string
+		groups []GroupLag
+		want   string
 	}{
-		{nil, true, Healthy},
-		{[]GroupLag{undecided, warning}, true, "warning"},
-		{[]GroupLag{undecided}, true, "unknown"},
-		{[]GroupLag{warning}, false, "unknown"}, // an older release
+		{nil, Healthy},
+		{[]GroupLag{undecided, warning}, "warning"},
+		{[]GroupLag{undecided}, "unknown"},
 	} {
-		cluster := &Cluster{Controller: 1, Nodes: []NodeStatus{{Groups: c.groups, GroupObjectives: c.objectives}}}
+		cluster := &Cluster{Controller: 1, Nodes: []NodeStatus{{Groups: c.groups}}}
 		cluster.Nodes[0].Node = Node{ID: 1, Broker: true, State: NodeUp}
 		if r := Evaluate(cluster, Options{}); !r.Healthy {
 			t.Errorf("%+v: by default, got %+v", c, r.Findings)

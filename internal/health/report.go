@@ -10,17 +10,17 @@ import (
 // Request asks a broker for a Report, unless another response is selected.
 type Request struct {
 	Ignore []string `json:"ignore,omitempty"`
-	// Groups is Options.Groups. Release 0.9.0 always behaves so.
+	// Groups is Options.Groups.
 	Groups bool `json:"groups,omitempty"`
 	// Restart selects the Restart of a node.
 	Restart *int32 `json:"restart,omitempty"`
 	// Local selects the broker's own NodeStatus. Only other nodes may ask for it.
 	Local bool `json:"local,omitempty"`
-	// Clock, together with Local, selects the broker's ClockReading. Release 0.4.0 ignores it.
+	// Clock, together with Local, selects the broker's ClockReading.
 	Clock bool `json:"clock,omitempty"`
-	// Brief, together with Clock, omits the broker's production checks. Older releases ignore it.
+	// Brief, together with Clock, omits the broker's production checks.
 	Brief bool `json:"brief,omitempty"`
-	// Production selects the report of docs/production.md. Older releases ignore it.
+	// Production selects the report of docs/production.md.
 	Production bool `json:"production,omitempty"`
 }
 
@@ -29,14 +29,13 @@ const Healthy = "healthy"
 
 // Report is the health of a cluster.
 type Report struct {
-	Status     string    `json:"status"` // Healthy, or the highest Severity
-	Healthy    bool      `json:"healthy"`
-	ClusterID  string    `json:"clusterId"`
-	Controller int32     `json:"controller"`
-	CheckedAt  time.Time `json:"checkedAt"`
-	Findings   []Finding `json:"findings"`
-	Nodes      []Node    `json:"nodes"`
-	// Verifications is empty if the responding node runs a release before 0.7.0.
+	Status        string         `json:"status"` // Healthy, or the highest Severity
+	Healthy       bool           `json:"healthy"`
+	ClusterID     string         `json:"clusterId"`
+	Controller    int32          `json:"controller"`
+	CheckedAt     time.Time      `json:"checkedAt"`
+	Findings      []Finding      `json:"findings"`
+	Nodes         []Node         `json:"nodes"`
 	Verifications []Verification `json:"verifications"`
 }
 

@@ -254,20 +254,6 @@ func TestOutagesKeepTheLagAndTheWarning(t *testing.T) {
 	}
 }
 
-func TestLeaderOfAnEarlierReleaseGivesTheLagButNoDiagnosis(t *testing.T) {
-	w, g, orders := running(t)
-	w.oldLeader = true
-	w.run(20 * time.Minute)
-	w.shows("unknown: .*older release")
-	w.lags("g", 480, 20*time.Minute)
-	w.oldLeader = false
-	w.run(step)
-	w.shows("WARNING stuck")
-	w.oldLeader = true
-	w.run(step, func() { w.commit(g, "orders", orders[0].end, orders[1].end) })
-	w.shows("current$")
-}
-
 func TestTruncatedRecordsNoLongerWait(t *testing.T) {
 	w, _, orders := running(t)
 	w.run(20 * time.Minute)

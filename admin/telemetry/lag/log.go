@@ -14,7 +14,7 @@ import (
 type Log struct {
 	partition.UnreadBounds
 	End kafkaproto.Offset // the last known high watermark, or the due offset of a delayed topic
-	// Responded is set if the leader has sent End in this sample, and Described if it has also sent the Bounds, which release 0.9.0 does not.
+	// Responded is set if the leader has sent End in this sample, and Described if it has also sent the Bounds.
 	Responded, Described bool
 
 	observedAt monotime.Instant // of End, or 0

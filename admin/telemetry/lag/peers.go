@@ -2,8 +2,6 @@ package lag
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,12 +33,9 @@ func (s *Sampler) Diagnose(ctx context.Context, req diagnosis.Request) []diagnos
 			}
 			found, err := s.queryCoordinator(ctx, node, part)
 			for j, i := range indexes {
-				switch {
-				case errors.Is(err, extension.CoordinatorDiagnosis.ErrUnsupported):
-					all[i].Diagnosis = diagnosis.Unavailable(fmt.Sprintf("its coordinator, node %d, runs an older release", node))
-				case err != nil || len(found) != len(indexes):
+				if err != nil || len(found) != len(indexes) {
 					all[i].Diagnosis = diagnosis.Unavailable(coordinatorUnavailable)
-				default:
+				} else {
 					all[i] = found[j]
 				}
 			}

@@ -109,15 +109,16 @@ func addLookups(lookups []lookup, limit int) {
 	}
 }
 
-// apply stores a leader's response. described is false if it has only the lookups.
+// apply stores a leader's response. described is false if it has only the end offset.
 func (q *query) apply(now monotime.Instant, end kafkaproto.Offset, b *partition.Unread, described bool) {
 	q.log.Observe(now, end)
 	q.log.Described = described
-	if described {
-		q.log.UnreadBounds = b.Bounds
-		for i, p := range q.watched {
-			p.Fetch = b.Fetches[i]
-		}
+	if !described {
+		return
+	}
+	q.log.UnreadBounds = b.Bounds
+	for i, p := range q.watched {
+		p.Fetch = b.Fetches[i]
 	}
 	for i, found := range b.Lookups {
 		for _, p := range q.lookups[q.offsets[i]] {
@@ -216,25 +217,11 @@ func (q *query) applyPartition(p *kmsg.ListOffsetsResponseTopicPartition, now mo
 	end := kafkaproto.Offset(p.Offset)
 	b := partition.Unread{Lookups: make([]partition.Lookup, len(q.offsets)), Fetches: make([]kafkaproto.Offset, len(q.clients))}
 	var described bool
-	var unread []int64
 	p.UnknownTags.Each(func(tag uint32, value []byte) {
-		switch tag {
-		case kafkaproto.TagBacklog:
+		if tag == kafkaproto.TagBacklog {
 			described = b.Decode(value)
-		case kafkaproto.TagUnread:
-			unread = kafkaproto.Int64s(value)
 		}
 	})
-	if !described { // an earlier release, which gives the lag, but not enough for a diagnosis
-		b.Lookups = b.Lookups[:min(len(unread)/2, len(q.offsets))]
-		for i := range b.Lookups {
-			b.Lookups[i] = partition.Lookup{Records: unread[2*i], Since: kafkaproto.Timestamp(unread[2*i+1]), Next: q.offsets[i], Search: partition.SearchProvisional}
-			if unread[2*i] == 0 {
-				b.Lookups[i].Next = max(end, q.offsets[i])
-				b.Lookups[i].Search = partition.SearchPending
-			}
-		}
-	}
 	q.apply(now, end, &b, described)
 	q.lookAheads.apply(&p.UnknownTags)
 }

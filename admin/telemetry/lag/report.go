@@ -205,7 +205,7 @@ func (g *Group) summarize(d *diagnosis.Diagnosis, sum *tally, complete bool) {
 		d.Note("the first unread record has not been found yet in %s", count(sum.pending, "partition"))
 	}
 	if sum.silent > 0 {
-		d.Note("the brokers of %s did not respond, or run an older release", count(sum.silent, "partition"))
+		d.Note("the brokers of %s did not respond", count(sum.silent, "partition"))
 	}
 	for _, departure := range g.Departures {
 		departure.AgeSeconds = int64(g.observedAt.Sub(departure.At).Seconds())

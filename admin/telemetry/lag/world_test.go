@@ -32,7 +32,6 @@ type world struct {
 	logs    map[string]*[2]fakeLog
 
 	coordinatorErr, leaderErr error
-	oldLeader                 bool
 	reads                     int
 }
 
@@ -122,7 +121,6 @@ func (w *world) listPartition(l *fakeLog, p *kmsg.ListOffsetsRequestTopicPartiti
 	fields := map[uint32][]int64{}
 	p.UnknownTags.Each(func(tag uint32, value []byte) { fields[tag] = kafkaproto.Int64s(value) })
 	b := partition.Unread{Bounds: partition.UnreadBounds{Start: l.start, Stable: l.end, Producer: -1, ExpiringBelow: l.expiringBelow}}
-	var unread []byte
 	for pair := range slices.Chunk(fields[kafkaproto.TagUnreadFrom], 2) {
 		found := partition.Lookup{Since: -1, Next: max(kafkaproto.Offset(pair[0]), l.start)}
 		if found.Next < l.end {
@@ -135,7 +133,6 @@ func (w *world) listPartition(l *fakeLog, p *kmsg.ListOffsetsRequestTopicPartiti
 			found.Since = 1
 		}
 		b.Lookups = append(b.Lookups, found)
-		unread = kafkaproto.AppendInt64s(unread, found.Records, int64(found.Since))
 	}
 	for range fields[kafkaproto.TagBacklog] {
 		b.Fetches = append(b.Fetches, l.fetch)
@@ -144,11 +141,7 @@ func (w *world) listPartition(l *fakeLog, p *kmsg.ListOffsetsRequestTopicPartiti
 		}
 	}
 	out := kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: int64(l.end)}
-	if w.oldLeader {
-		out.UnknownTags.Set(kafkaproto.TagUnread, unread)
-	} else {
-		out.UnknownTags.Set(kafkaproto.TagBacklog, b.Encode())
-	}
+	out.UnknownTags.Set(kafkaproto.TagBacklog, b.Encode())
 	return out
 }
 

@@ -137,7 +137,7 @@ func (p *Persister) sendRemote(node int32, k shares.Key, input any) (any, error)
 	return resultOf(resp)
 }
 
-// positionAt returns the position on which a request to another node is conditional (condition.go), or 0 for an earlier release.
+// positionAt returns the position on which a request to another node is conditional (condition.go).
 func (p *Persister) positionAt(node int32, k shares.Key) (kafkaproto.Offset, error) {
 	value, err := p.sendRemote(node, k, shares.Summarize{Key: k})
 	summary, _ := value.(shares.Summary)

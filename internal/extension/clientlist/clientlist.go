@@ -38,7 +38,7 @@ type Request struct {
 	Host        string  `json:"host,omitempty"`
 	Principal   string  `json:"principal,omitempty"`   // User:NAME or NAME
 	ByHost      bool    `json:"byHost,omitempty"`      // adds up the clients of each host
-	ByPrincipal bool    `json:"byPrincipal,omitempty"` // adds up the clients of each principal; release 0.9.0 ignores it
+	ByPrincipal bool    `json:"byPrincipal,omitempty"` // adds up the clients of each principal
 	Order       string  `json:"order,omitempty"`
 	Limit       int     `json:"limit,omitempty"` // 0 selects MaxClients
 }

@@ -155,7 +155,7 @@ type Totals struct {
 // Response is the result of extension.GroupDiagnosis. Its lists are in the order of the request.
 type Response struct {
 	Diagnoses []*Diagnosis `json:"diagnoses"`
-	Totals    []*Totals    `json:"totals,omitempty"` // nil where the caller must compute them; release 0.9.0 omits the list
+	Totals    []*Totals    `json:"totals,omitempty"` // nil where the caller must compute them
 }
 
 // Span formats a duration with at most two units.

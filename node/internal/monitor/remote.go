@@ -22,14 +22,13 @@ const maxStatusBytes = 32 << 20
 // statusRoundTrips is the cost of a status request: five for an authenticated connection, and one for the response.
 const statusRoundTrips = 6
 
-// trailer follows a node's status. Older releases send only the clock reading.
+// trailer follows a node's status.
 type trailer struct {
 	health.ClockReading
 	Production *production.Node `json:"production,omitempty"`
 }
 
-// ServeStatus serves extension.NodeStatus and extension.BriefStatus. The response is two JSON values: the status, and a trailer, which
-// release 0.4.0 neither sends nor reads.
+// ServeStatus serves extension.NodeStatus and extension.BriefStatus. The response is two JSON values: the status, and a trailer.
 func (l *Local) ServeStatus(c net.Conn, clock env.Clock, withProduction bool) {
 	defer c.Close()
 	received := clock.Now()
@@ -83,20 +82,14 @@ func timedOut(after time.Duration) health.NodeStatus {
 }
 
 func (m *Monitor) requestStatus(ctx context.Context, id int32, withProduction bool) response {
-	if !withProduction {
-		r := m.callStatus(ctx, id, extension.BriefStatus)
-		if r.status.Error != olderRelease {
-			return r
-		}
+	service := extension.BriefStatus
+	if withProduction {
+		service = extension.NodeStatus
 	}
-	return m.callStatus(ctx, id, extension.NodeStatus)
-}
-
-func (m *Monitor) callStatus(ctx context.Context, id int32, service *extension.Service) response {
 	requested := m.o.Clock.Now()
 	c, err := m.o.Quorum.CallBroker(id, service.Name, statusTimeout)
 	if quorum.IsRejection(err) {
-		return m.addBrokerTrailer(ctx, id, m.requestFromBroker(ctx, id, err), service == extension.BriefStatus)
+		return m.addBrokerTrailer(ctx, id, m.requestFromBroker(ctx, id, err), !withProduction)
 	}
 	if err != nil {
 		return response{status: withoutStatus(health.NodeUnreachable, err.Error())}
@@ -107,13 +100,11 @@ func (m *Monitor) callStatus(ctx context.Context, id int32, service *extension.S
 	return m.withTrailer(status, reading, requested)
 }
 
-const olderRelease = "it runs an older release"
-
 func readStatus(r io.Reader) (s health.NodeStatus, reading trailer) {
 	in := json.NewDecoder(io.LimitReader(r, maxStatusBytes))
 	switch err := in.Decode(&s); {
 	case errors.Is(err, io.EOF):
-		return withoutStatus(health.NodeUnknown, olderRelease), reading
+		return withoutStatus(health.NodeUnknown, "it has closed the connection without a status"), reading
 	case err != nil:
 		return withoutStatus(health.NodeUnreachable, "reading its status: "+err.Error()), reading
 	}
@@ -130,10 +121,7 @@ func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection err
 		return withoutStatus(health.NodeUnknown, rejection.Error())
 	}
 	err := extension.Health.Do(ctx, m.o.Peers.Requestor(id, interbroker.HealthLane), health.Request{Local: true}, &s)
-	switch {
-	case errors.Is(err, extension.Health.ErrUnsupported):
-		return withoutStatus(health.NodeUnknown, olderRelease)
-	case err != nil:
+	if err != nil {
 		return withoutStatus(health.NodeUnknown, err.Error())
 	}
 	return s

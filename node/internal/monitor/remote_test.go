@@ -13,7 +13,7 @@ import (
 
 func TestReadStatus(t *testing.T) {
 	for response, want := range map[string]health.NodeState{
-		``:                            health.NodeUnknown, // an older release
+		``:                            health.NodeUnknown,
 		`{"state":"up","newField":1}`: health.NodeUp,
 		`{"state":"up",`:              health.NodeUnreachable,
 	} {

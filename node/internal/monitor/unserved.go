@@ -66,11 +66,8 @@ func (s *Sources) whyUnserved(id kafkaproto.TopicPartition, p *controller.Partit
 	default:
 		return ""
 	}
-	switch {
-	case len(p.Replicas) == 1:
+	if len(p.Replicas) == 1 {
 		return reason + ". Otherwise, starting once with unsafe.accept.corruption=true gives up the lost records"
-	case p.Leader == s.NodeID: // a controller of release 0.5.0 or earlier leaves it the leader
-		return reason + ". Otherwise stop the node, and keep the records of the other replicas with an unclean election"
 	}
 	return reason + ". Otherwise start the other replicas, and keep their records with an unclean election"
 }

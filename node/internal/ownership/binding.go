@@ -51,7 +51,7 @@ type marker struct {
 	recorded func(*controller.Image) bool
 	// movable reports whether the cluster may adopt another store, although the marker is recorded.
 	movable func(*controller.Image) bool
-	// recordOptional lets Check succeed while the controller rejects the record, as controllers of older releases do.
+	// recordOptional lets Check succeed before the controller has stored the record.
 	recordOptional bool
 }
 
@@ -121,7 +121,7 @@ func (b *Binding) RetryBind(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		b.o.Logger.Debug("binding to the object store failed, retrying", "error", err) // older controllers reject the command
+		b.o.Logger.Debug("binding to the object store failed, retrying", "error", err)
 	}
 }
 

@@ -26,7 +26,7 @@ func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
 	case nil:
 		err = kafkaproto.ErrInvalidRequest.With("%w %s; run the command on the cluster that reports timeline_conflict", errNoConflict, g.timeline)
 	case errStale, errForked:
-		err = g.syncMetadata(ctx) // an older controller must fail the command before it has any effect
+		err = g.syncMetadata(ctx) // without a controller, the command must fail before it has any effect
 	}
 	marker := g.markerName()
 	if err == nil && revoke {

@@ -153,17 +153,6 @@ func TestRecoveredQuorumContinuesAfterLostTokens(t *testing.T) {
 	c.expect(errStale, c.start())
 }
 
-func TestOlderControllerStopsOnlyStaleClusters(t *testing.T) {
-	c := newCluster(t)
-	older := func() (bool, error) { return false, kafkaproto.ErrUnsupportedVersion.With("unknown command") }
-	snapshot := c.clone()
-	for _, c.fault = range []func() (bool, error){older, noFault, older} {
-		c.expect(nil, c.start())
-	}
-	snapshot.fault = older
-	c.expect(errStale, snapshot.start())
-}
-
 func TestForkAndTakeOver(t *testing.T) {
 	for revoke, want := range map[bool]error{false: nil, true: errStale} {
 		c := newCluster(t)

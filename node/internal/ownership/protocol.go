@@ -2,7 +2,6 @@ package ownership
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -35,7 +34,7 @@ func (g *Guard) refresh() {
 	for range maxSteps {
 		began := g.o.Env.Clock.Now()
 		permitted, err := g.step(ctx, began)
-		if permitted || olderController(err) {
+		if permitted {
 			g.last.Store(&outcome{leaseEnd: began.Add(leaseTime)})
 			return
 		}
@@ -52,10 +51,6 @@ func (g *Guard) refresh() {
 	}
 	g.last.Store(&outcome{err: errUndecided})
 }
-
-// olderController reports whether err means that the active controller is of a release without writer tokens. A cluster
-// that is not stale then writes without a token, as that release does.
-func olderController(err error) bool { return errors.Is(err, kafkaproto.ErrUnsupportedVersion) }
 
 // step compares the cluster's token (own) with the store's (stored), and makes at most one change. It returns true if
 // the node may write, an error if it may not, and neither if the tokens must be compared again.
@@ -131,7 +126,7 @@ func (g *Guard) compare(ctx context.Context) (own controller.WriterToken, stored
 			return own, stored, err
 		}
 		if foreign = stored.foreign(own, history); foreign { // unless this node's metadata lags
-			if err := g.syncMetadata(ctx); err != nil && !olderController(err) {
+			if err := g.syncMetadata(ctx); err != nil {
 				return own, stored, err
 			}
 		}

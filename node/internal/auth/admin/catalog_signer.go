@@ -75,8 +75,8 @@ func (s *CatalogSigner) sign(token string, verified verifiedLogin, now, expires 
 	return token + "." + claims + "." + tokenEncoding.EncodeToString(ed25519.Sign(key, signedMessage(token, claims, credential)))
 }
 
-// signingKey returns a key that is valid until expires, and publishes it if the metadata lacks it. That fails without a quorum, or with a
-// controller of an earlier release. Tokens then depend on their sessions until a later call succeeds.
+// signingKey returns a key that is valid until expires, and publishes it if the metadata lacks it. That fails without a quorum.
+// Tokens then depend on their sessions until a later call succeeds.
 func (s *CatalogSigner) signingKey(now, expires time.Time) (id string, key ed25519.PrivateKey) {
 	s.mu.Lock()
 	if s.public.Expires < expires.UnixMilli() {

@@ -17,7 +17,7 @@ import (
 // a prefix that no cookie's has, so neither can stand in for the other.
 //
 // A session ends with its node, and Trino and DuckDB keep a rejected token. So a token is also signed, if possible (catalog_signer.go). The
-// session still serves the nodes that cannot verify the signature: those of earlier releases, and those that lack the key or the user.
+// session still serves the nodes that cannot verify the signature, because they lack the key or the user.
 
 const (
 	catalogSessionPrefix = "catalog-"

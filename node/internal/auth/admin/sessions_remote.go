@@ -5,7 +5,6 @@ package admin
 //	GET    /sessions/ID   200 and a sessionInfo, 404, or 503 while its directory or issuer is unavailable
 //	DELETE /sessions/ID   204
 //
-// A node of an earlier release responds with 404, which is right: it has no such session.
 
 import (
 	"context"

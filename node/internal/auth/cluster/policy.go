@@ -238,8 +238,7 @@ func (p *Policy) Authorize(peer nodes.Peer, rules *security.Rules) (nodes.Access
 	case p.listener.SASL():
 		return nodes.NoAccess, unauthenticated
 	case p.listener.TLS() && peer.Transport == nodes.Plaintext:
-		return nodes.NoAccess, "listener " + p.listener.Name + " requires TLS: give all nodes its ssl.* settings; " +
-			"while nodes of an earlier release remain, set cluster.secret.optional=true on the upgraded ones"
+		return nodes.NoAccess, "listener " + p.listener.Name + " requires TLS: give all nodes its ssl.* settings"
 	case !p.secured && !p.o.Controller && p.listener.TLS():
 		// The controllers may require certificates although this broker's configuration does not. The broker must not
 		// let peers bypass them.

@@ -144,7 +144,7 @@ func (r *Refresher) request(ctx context.Context, id int32) (node keyrefresh.Node
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	err = json.NewDecoder(io.LimitReader(c, maxResponseBytes)).Decode(&node)
 	if errors.Is(err, io.EOF) {
-		err = errors.New("the node is starting, or runs an older release")
+		err = errors.New("the node is starting")
 	}
 	return node, err
 }

@@ -2,10 +2,8 @@ package sasl
 
 import (
 	"log/slog"
-	"strings"
 	"testing"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/system/env"
 )
@@ -22,27 +20,6 @@ func newTestBuilder(t *testing.T, settings ...string) *Builder {
 	}
 	t.Cleanup(b.Close)
 	return b
-}
-
-func TestGroupsClaimWarnsInMixedCluster(t *testing.T) {
-	for _, c := range []struct {
-		claim string
-		level int16
-		warns bool
-	}{{"groups", 4, true}, {"groups", 5, false}, {"", 4, false}} {
-		image, _, err := controller.NewImage().Replay([]controller.Event{&controller.FeatureChanged{Name: controller.StreambusVersion, Level: c.level}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var logged strings.Builder
-		b := newTestBuilder(t, groupsClaim+"="+c.claim)
-		b.o.Image = func() *controller.Image { return image }
-		b.o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
-		b.LogWarnings()
-		if strings.Contains(logged.String(), "ignore the groups") != c.warns {
-			t.Errorf("%+v: logged %q", c, logged.String())
-		}
-	}
 }
 
 func TestDynamicConfigCannotReplaceTokenKeys(t *testing.T) {

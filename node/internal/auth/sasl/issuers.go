@@ -227,16 +227,6 @@ func (b *Builder) Keys() []*jwks.Issuer {
 	return all
 }
 
-// anyGroupsClaim returns a property by which one of the listeners reads groups from tokens, or "".
-func (b *Builder) anyGroupsClaim() string {
-	for _, l := range b.o.Listeners {
-		if v := b.o.Config.Listener(l.Name).Mechanism(security.OAuthMechanism); v.String(groupsClaim) != "" {
-			return v.Name(groupsClaim)
-		}
-	}
-	return ""
-}
-
 var readAtStart = regexp.MustCompile(`^listener\.name\.[^.]+\.(oauthbearer\.)?sasl\.(oauthbearer\.|enabled\.mechanisms$)`)
 
 // checkStaticSettings rejects new dynamic values for mechanisms and token validation. They would apply only at the next start, and could

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/node/internal/auth/ldap"
 	"github.com/streambus/streambus/security"
@@ -17,10 +16,6 @@ func (b *Builder) LogWarnings() {
 		b.o.Logger.Warn(ldapURLs + " has no effect on this node: add PLAIN to sasl.enabled.mechanisms, or to listener.name.admin.sasl.enabled.mechanisms")
 	}
 	b.warnOfLDAPSettings()
-	if b.anyGroupsClaim() != "" && b.o.Image().Features()[controller.StreambusVersion] < controller.GroupACLLevel {
-		b.o.Logger.Warn("nodes of older releases ignore the groups of tokens, and so their DENY ACLs: upgrade all nodes, then raise "+controller.StreambusVersion,
-			"required", controller.GroupACLLevel)
-	}
 }
 
 func (b *Builder) warnOfLDAPSettings() {
