@@ -56,18 +56,18 @@ func TestWriteReleaseFixtures(t *testing.T) {
 	level := highestLevelOf(t, release)
 	for _, kind := range []struct {
 		name  string
-		level int // of the first release with the features
+		level int // of the first release that gets this fixture
 		write func(*fixture)
 	}{
 		{"cluster", 0, (*fixture).writeCluster},
 		{"pair", 3, (*fixture).writePair},
 		{"services", 4, (*fixture).writeServices},
-		{"return", 8, (*fixture).writeInterruptedReturn},
-		{"data", 8, (*fixture).writeNodeWithBackup},
+		{"return", 9, (*fixture).writeInterruptedReturn},
+		{"data", 9, (*fixture).writeNodeWithBackup},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
 			if level < kind.level {
-				t.Skip("the release lacks the features")
+				t.Skip("the release is too old")
 			}
 			f := &fixture{T: t, release: release, level: level, root: t.TempDir()}
 			kind.write(f)
@@ -141,8 +141,8 @@ func tieringFlags(store string) []string {
 // writeCluster stops three nodes in different states: node 3 lacks the last record, node 2 shuts down cleanly, and node 1 is killed.
 func (f *fixture) writeCluster() {
 	flags := []string{"--set", "min.insync.replicas=2"}
-	tiers := f.level >= 3
-	if tiers {
+	isFirstRelease := f.level == 0 // it has neither tiered storage nor transactions
+	if !isFirstRelease {
 		store := filepath.Join(f.root, "store")
 		noError(f, os.Mkdir(store, 0o755))
 		flags = append(append(flags, tieringFlags(store)...), "--set", "cluster.id=configured")
@@ -153,14 +153,14 @@ func (f *fixture) writeCluster() {
 	}
 	c.start()
 	producer := openClient(f, c, backSoon...)
-	if tiers {
+	if !isFirstRelease {
+		f.writeTransactions(c)
 		createTopic(f, c, "tiered", 1, "retention.ms", "-1", "remote.storage.enable", "true", "local.retention.ms", "1")
 		f.produce(producer, "tiered", "abcd")
 		f.awaitTiered(c, "tiered", 4)
 	}
 	createTopic(f, c, "plain", 1, "retention.ms", "-1", "compression.type", "gzip")
 	f.produce(producer, "plain", "abc")
-	f.writeTransactions(c)
 	commitAt(f, producer, "readers", "plain", 3)
 	c.whole()
 	c.node(3).stop()
@@ -196,10 +196,10 @@ func (f *fixture) writeServices() {
 	b := f.adopt(newBroker(f), 1, flags...)
 	b.env = mockS3Environment()
 	b.start()
-	defer b.kill9()
 	typed := &icebergTopic{t: f.T, name: "typed", site: &icebergSite{sys: b, registry: "http://" + registry}}
 	id := typed.register(numberField)
 	if f.level < 5 {
+		b.kill9()
 		return
 	}
 	producer := openClient(f, b)
@@ -279,15 +279,16 @@ func (f *fixture) writeNodeWithBackup() {
 	f.produce(producer, "diskless", "cd")
 	f.writeTransactions(b)
 	commitAt(f, producer, "readers", "plain", 3)
-	awaitRestorePointAfter(f.T, "file://"+store, time.Now())
+	awaitRestorePointAfter(f.T, "file://"+store, time.Now().Add(time.Second)) // a restore aborts the transactions of its last second
 	runClient(f, "", f.release, "backup", "verify", "file://"+store, "--deep")
 	b.kill9()
+	noError(f, errors.Join(os.RemoveAll(filepath.Join(store, ".lock")), os.RemoveAll(filepath.Join(store, ".tmp"))))
 	noError(f, os.CopyFS(filepath.Join(fixtureDir, "store-"+*fixturesOf), os.DirFS(store)))
 }
 
 // pack leaves out the files that only reserve space.
 func (f *fixture) pack(archive string) {
-	for _, pattern := range []string{"data/reserve", "*/data/reserve"} {
+	for _, pattern := range []string{"data/reserve", "data/wal/*.spare", "*/data/reserve", "*/data/wal/*.spare"} {
 		paths, err := filepath.Glob(filepath.Join(f.root, pattern))
 		noError(f, err)
 		for _, path := range paths {

@@ -98,9 +98,11 @@ func TestEveryEarlierReleaseIsChecked(t *testing.T) {
 		t.Fatal("CHANGELOG.md lists no earlier release")
 	}
 	for _, row := range rows {
-		expectInFile(t, "compat-tests/upgrade_test.go", fmt.Sprintf("{%q, %q,", row[1], row[2]))
+		expectInFile(t, "node/internal/clustertest/release_clusters_test.go", fmt.Sprintf("{%q, %q,", row[1], row[2]))
 	}
 	newest := rows[0]
+	expectInFile(t, "compat-tests/upgrade_test.go", fmt.Sprintf("{%q, %q,", newest[1], newest[2]))
+	expectInFile(t, "controller/quorum/mixed_releases.go", "previousRelease release = "+strings.Split(newest[1], ".")[1]+"\n")
 	expectInFile(t, "Makefile", "\nAPI_RELEASE := "+newest[2]+"\n")
 	expectInFile(t, "node/internal/clustertest/release_test.go", fmt.Sprintf("{%q, %q,", newest[1], newest[2]))
 }

@@ -167,7 +167,7 @@ func (w *icebergTest) avroRecords(uri string) (records []map[string]any) {
 }
 
 func (w *icebergTest) open(uri string) *bytes.Reader {
-	data, err := os.ReadFile(strings.TrimPrefix(uri, "file://"))
+	data, err := os.ReadFile(strings.Replace(strings.TrimPrefix(uri, "file://"), fixtureWarehouse, w.warehouse, 1))
 	w.check(err)
 	return bytes.NewReader(data)
 }

@@ -46,6 +46,7 @@ var releaseFixtures = []releaseFixture{
 	{"0.8.0", "5a60110d", 8, []string{"plain", "tiered", "diskless"}},
 	// The backup's summaries say that cleanup was held for their rounds.
 	{"0.9.0", "113e97db", 8, []string{"plain", "tiered", "diskless"}},
+	{"0.10.0", "781f5e0e", 9, []string{"plain", "tiered", "diskless"}},
 }
 
 // keepOffsets keeps the fixtures' committed offset from expiring.
@@ -169,6 +170,8 @@ func TestDataDirectoryOfEarlierReleaseOpens(t *testing.T) {
 		b.check(unpack(disk, "testdata/data-"+f.commit+".tar.gz"))
 		b.start(disk, keepOffsets)
 		b.expectStateOf(f)
+		b.round()
+		b.expectBackup("plain", time.Time{}, "abcd.")
 	})
 }
 
@@ -324,7 +327,9 @@ func (b *backupTest) expectStateOf(f releaseFixture) {
 	}
 }
 
-func unpack(to env.FS, archive string) error {
+func unpack(to env.FS, archive string) error { return unpackInto(to, "", archive) }
+
+func unpackInto(to env.FS, dir, archive string) error {
 	f, err := os.Open(archive)
 	if err != nil {
 		return err
@@ -346,7 +351,8 @@ func unpack(to env.FS, archive string) error {
 			continue
 		}
 		data, err := io.ReadAll(files)
-		if err = errors.Join(err, to.MkdirAll(filepath.Dir(h.Name)), to.WriteFileAtomic(h.Name, data)); err != nil {
+		path := filepath.Join(dir, h.Name)
+		if err = errors.Join(err, to.MkdirAll(filepath.Dir(path)), to.WriteFileAtomic(path, data)); err != nil {
 			return err
 		}
 	}
