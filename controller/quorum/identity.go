@@ -83,9 +83,17 @@ func (i *identities) checkTakeover(holder, successor raft.Server) error {
 
 // probeIdentity returns nil if the server responds at exactly this address. It ignores discovered addresses.
 func (i *identities) probeIdentity(s raft.Server) error {
-	conn, _, err := i.q.stream.dialPeerAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+	return errUnlessRunning(i.q.stream.dialPeerAt(string(s.Address), string(s.ID), purposeProbe, probeTimeout))
+}
+
+// errUnlessRunning takes the results of a probe for a server, and returns nil if that server has responded. One whose release is too old is rejected,
+// but still holds its node ID and its data.
+func errUnlessRunning(conn net.Conn, _ hello, err error) error {
 	if err == nil {
 		_ = conn.Close()
+	}
+	if errors.Is(err, errOldRelease) {
+		return nil
 	}
 	return err
 }

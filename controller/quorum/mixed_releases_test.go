@@ -127,6 +127,22 @@ func TestMemberOfAnOldReleaseIsRejectedInBothDirections(t *testing.T) {
 	})
 }
 
+func TestRunningMemberOfAnOldReleaseKeepsItsNodeID(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeNodes(t)
+		q := leaderOf(t, quorums)
+		peer := replaceWithFakePeer(t, quorumsExcept(quorums, q)[0], release090)
+		holder := raft.Server{ID: raft.ServerID(peer.self.serverID()), Address: raft.ServerAddress(peer.address)}
+		successor := raft.Server{ID: raft.ServerID(hello{NodeID: peer.self.NodeID, DirectoryID: [16]byte{9}}.serverID()), Address: "127.0.0.1:1"}
+		want := errIdentityTaken(holder).Error()
+		for check, err := range map[string]error{"removal": q.membership.checkStopped(holder), "takeover": q.identities.checkTakeover(holder, successor)} {
+			if err == nil || err.Error() != want {
+				t.Errorf("%s: got %v, want %s", check, err, want)
+			}
+		}
+	})
+}
+
 func TestNodeOfAnOldReleaseCannotJoin(t *testing.T) {
 	withEachPeerRelease(t, func(t *testing.T, r peerRelease) {
 		q := ready(t, newTestNode(t, env.NewMem()).open())

@@ -178,11 +178,7 @@ func (m *membership) removeUnregisteredBroker(ctx context.Context, id int32) err
 // address of a deleted machine never gives. That is safe because no majority depends on the member, and it joins again
 // if it was only unreachable (rejoin.go).
 func (m *membership) responds(s raft.Server) bool {
-	c, _, err := m.q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
-	if err == nil {
-		_ = c.Close()
-	}
-	return err == nil
+	return errUnlessRunning(m.q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, probeTimeout)) == nil
 }
 
 // removeMember removes a member and its pending role. If the node joins again, it is treated as a new member.
@@ -199,10 +195,9 @@ func (c *memberChange) removeMember(s raft.Server) error {
 // If the address is unreachable, the result is errHolderUncertain until the member has been silent for silentAfter. That
 // is the usual case for a replaced pod, whose name resolves to its previous IP address until DNS caches expire.
 func (m *membership) checkStopped(s raft.Server) error {
-	c, _, err := m.q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
+	err := errUnlessRunning(m.q.stream.dialPeer(string(s.Address), string(s.ID), purposeProbe, dialTimeout))
 	switch {
 	case err == nil:
-		_ = c.Close()
 		return errIdentityTaken(s)
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, errRejected), m.isSilent(s.ID):
 		return nil
