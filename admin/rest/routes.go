@@ -51,7 +51,7 @@ var routes = []route{
 	{"POST", "/v1/topics/{topic}/iceberg:take-over", "IcebergTable.TakeOverIcebergTable", noBody, ""},
 
 	{"GET", "/v1/topics/{topic}/records", "Record.Read", noBody, "record"},
-	{"GET", "/v1/topics/{topic}/records:search", "Record.Search", noBody, ""},
+	{"GET", "/v1/topics/{topic}/records:search", "Search.Search", noBody, ""},
 	{"POST", "/v1/topics/{topic}/records", "Record.Produce", valueBody, ""},
 	{"POST", "/v1/records", "Record.ProduceStream", lineBody, ""},
 	{"GET", "/v1/topics/{topic}/batches", "Record.ReadBatches", noBody, "batch"},

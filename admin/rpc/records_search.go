@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/internal/text/timetext"
 )
 
-// Search implements v1.RecordServiceHandler.
-func (s recordService) Search(ctx context.Context, req *v1.SearchRequest, stream v1.RecordServiceSearchServerStream) error {
+// Search implements v1.SearchServiceHandler.
+func (s recordService) Search(ctx context.Context, req *v1.SearchRequest, stream v1.SearchServiceSearchServerStream) error {
 	filter, err := recordfilter.Parse(req.Filter)
 	if err != nil {
 		return invalid("%v", err)

@@ -107,6 +107,7 @@ func New(o Options) *Server {
 	v1.RegisterIcebergTableServiceHandler(s.Server, icebergTableService{})
 	v1.RegisterWaitingServiceHandler(s.Server, waitingService{})
 	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
+	v1.RegisterSearchServiceHandler(s.Server, recordService{s})
 	v1.RegisterCursorServiceHandler(s.Server, recordService{s})
 	v1.RegisterGroupServiceHandler(s.Server, groupService{s})
 	v1.RegisterClientServiceHandler(s.Server, clientService{})

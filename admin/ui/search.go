@@ -156,7 +156,7 @@ func (s *search) run(ctx context.Context, t *v1.TopicDescription, cursor string,
 	s.ctx = ctx
 	s.request = request
 	s.report = report
-	return s.v.Server.Call(ctx, v1.RecordServiceSearchProcedure, nil, s)
+	return s.v.Server.Call(ctx, v1.SearchServiceSearchProcedure, nil, s)
 }
 
 // Send implements connect.ServerStream.

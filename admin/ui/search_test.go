@@ -29,7 +29,7 @@ var errInterrupted = errors.New("interrupted")
 
 // modelTopic serves Search from memory. A nil record is a gap, as compaction leaves one. A filter is a prefix of the value.
 type modelTopic struct {
-	v1.UnimplementedRecordServiceHandler
+	v1.UnimplementedSearchServiceHandler
 	random     *rand.Rand
 	partitions [][]*v1.Record
 	failures   float64 // the probability that a window fails midway
@@ -70,7 +70,7 @@ func matches(r *v1.Record, filter string, times *timetext.Range) bool {
 	return r != nil && strings.HasPrefix(string(r.Value), filter) && times.Contains(r.GetTimestamp())
 }
 
-func (m *modelTopic) Search(ctx context.Context, request *v1.SearchRequest, stream v1.RecordServiceSearchServerStream) error {
+func (m *modelTopic) Search(ctx context.Context, request *v1.SearchRequest, stream v1.SearchServiceSearchServerStream) error {
 	m.filter = request.Filter
 	return recordsearch.Run(ctx, request, recordsearch.Topic{Source: m}, stream.Send)
 }
@@ -135,7 +135,7 @@ func (m *modelTopic) sorted(request *v1.ReadRequest, order string) (positions []
 func (m *modelTopic) page(t *testing.T, query string) (positions []string, p progress) {
 	t.Helper()
 	server := connect.NewServer()
-	v1.RegisterRecordServiceHandler(server, m)
+	v1.RegisterSearchServiceHandler(server, m)
 	v := &visit{console: &console{Options{Server: server}}, r: httptest.NewRequest("GET", "/"+query, nil)}
 	parseErr := v.r.ParseForm()
 	s, err := v.searchFor("orders")
@@ -230,7 +230,7 @@ func TestSearchBeforeTimeHasProvisionalRowsAtOnce(t *testing.T) {
 		m.add(0, modelEpoch+i, "")
 	}
 	server := connect.NewServer()
-	v1.RegisterRecordServiceHandler(server, m)
+	v1.RegisterSearchServiceHandler(server, m)
 	v := &visit{console: &console{Options{Server: server}}, r: httptest.NewRequest("GET", "/", nil)}
 	s := v.newSearch(&v1.ReadRequest{Until: timetext.Format(time.UnixMilli(modelEpoch + 5000))}, pageSize)
 	err := s.run(t.Context(), &v1.TopicDescription{}, "", func() error {

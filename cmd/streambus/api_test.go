@@ -51,7 +51,7 @@ var reads = []struct {
 	{v1.WaitingServiceListWaitingRecordsProcedure, `{"topic":"later"}`, "topics/later/waiting", "", "topic waiting later", "tomorrow"},
 	{v1.WaitingServiceListBackoffRecordsProcedure, `{"group":"share"}`, "groups/share/waiting", "records", "", ""},
 	{v1.RecordServiceReadProcedure, `{"topic":"orders"}`, "topics/orders/records", "record", "consume orders --until-end", "hello"},
-	{v1.RecordServiceSearchProcedure, `{"topic":"orders"}`, "topics/orders/records:search", "", "", "hello"},
+	{v1.SearchServiceSearchProcedure, `{"topic":"orders"}`, "topics/orders/records:search", "", "", "hello"},
 	{v1.RecordServiceReadBatchesProcedure, `{"topic":"orders"}`, "topics/orders/batches", "batch", "", "hello"},
 	{v1.GroupServiceListGroupsProcedure, `{"details":true}`, "groups?details=true", "groups", "group list", "streams"},
 	{v1.GroupServiceDescribeGroupsProcedure, `{"groups":["consumer","share","streams","classic"]}`, "groups/classic?groups=consumer&groups=share&groups=streams", "groups",

@@ -17,7 +17,7 @@ import (
 )
 
 // searchPage builds a page as the manual describes it.
-func searchPage(t *testing.T, service v1.RecordServiceClient, request *v1.SearchRequest) (values []string, last *v1.SearchProgress) {
+func searchPage(t *testing.T, service v1.SearchServiceClient, request *v1.SearchRequest) (values []string, last *v1.SearchProgress) {
 	t.Helper()
 	stream, err := service.Search(t.Context(), request)
 	for err == nil {
@@ -40,13 +40,14 @@ func TestAPISearchMergesPartitionsIntoPages(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		_, u := startAPI(t)
 		u.must("POST /v1/topics", `{"topic":"orders","partitions":3}`)
-		service := v1.NewRecordServiceClient(connect.NewClient(connecthttp.NewTransport(overHTTP2(t), "http://"+u.address, connecthttp.WithGRPC())))
+		grpc := connect.NewClient(connecthttp.NewTransport(overHTTP2(t), "http://"+u.address, connecthttp.WithGRPC()))
+		service := v1.NewSearchServiceClient(grpc)
 		for partition, seconds := range [][]int64{{1, 4, 7, 2}, {3, 5, 6}} { // each value is its timestamp, and 2 is late
 			request := &v1.ProduceRequest{Topic: "orders"}
 			for _, s := range seconds {
 				request.Records = append(request.Records, &v1.Record{Partition: new(int32(partition)), Timestamp: new(s * 1000), Value: fmt.Append(nil, s)})
 			}
-			if _, err := service.Produce(t.Context(), request); err != nil {
+			if _, err := v1.NewRecordServiceClient(grpc).Produce(t.Context(), request); err != nil {
 				t.Fatal(err)
 			}
 		}

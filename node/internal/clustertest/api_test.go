@@ -144,7 +144,7 @@ func TestEveryAPICallEnforcesKafkaACLs(t *testing.T) {
 			{v1.IcebergTableServiceReplayIcebergDeadLettersProcedure, "POST /v1/topics/orders/iceberg:replay", "", topic, "has no iceberg.warehouse.url"},
 			{v1.IcebergTableServiceTakeOverIcebergTableProcedure, "POST /v1/topics/orders/iceberg:take-over", "", cluster, "has no iceberg.warehouse.url"},
 			{v1.RecordServiceReadProcedure, "GET /v1/topics/orders/records?count=1", "", topic, `"offset":0`},
-			{v1.RecordServiceSearchProcedure, "GET /v1/topics/orders/records:search?count=1&order=oldest", "", topic, `"rank":0`},
+			{v1.SearchServiceSearchProcedure, "GET /v1/topics/orders/records:search?count=1&order=oldest", "", topic, `"rank":0`},
 			{v1.RecordServiceProduceProcedure, "POST /v1/topics/orders/records", "hello", topic, `"topic":"orders"`},
 			{v1.RecordServiceProduceStreamProcedure, "POST /v1/records", `{"topic":"orders","value":"x"}`, topic, `"topic":"orders"`},
 			{v1.RecordServiceReadBatchesProcedure, "GET /v1/topics/orders/batches?count=1", "", topic, `"offset":0`},

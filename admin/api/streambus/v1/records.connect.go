@@ -13,6 +13,8 @@ import (
 const (
 	// RecordServiceName is the fully-qualified name of the RecordService service.
 	RecordServiceName = "streambus.v1.RecordService"
+	// SearchServiceName is the fully-qualified name of the SearchService service.
+	SearchServiceName = "streambus.v1.SearchService"
 	// CursorServiceName is the fully-qualified name of the CursorService service.
 	CursorServiceName = "streambus.v1.CursorService"
 )
@@ -27,8 +29,6 @@ const (
 const (
 	// RecordServiceReadProcedure is the procedure name of the RecordService's Read RPC.
 	RecordServiceReadProcedure = "/streambus.v1.RecordService/Read"
-	// RecordServiceSearchProcedure is the procedure name of the RecordService's Search RPC.
-	RecordServiceSearchProcedure = "/streambus.v1.RecordService/Search"
 	// RecordServiceProduceProcedure is the procedure name of the RecordService's Produce RPC.
 	RecordServiceProduceProcedure = "/streambus.v1.RecordService/Produce"
 	// RecordServiceProduceStreamProcedure is the procedure name of the RecordService's ProduceStream
@@ -44,6 +44,8 @@ const (
 	// RecordServiceDeleteRecordsProcedure is the procedure name of the RecordService's DeleteRecords
 	// RPC.
 	RecordServiceDeleteRecordsProcedure = "/streambus.v1.RecordService/DeleteRecords"
+	// SearchServiceSearchProcedure is the procedure name of the SearchService's Search RPC.
+	SearchServiceSearchProcedure = "/streambus.v1.SearchService/Search"
 	// CursorServicePollProcedure is the procedure name of the CursorService's Poll RPC.
 	CursorServicePollProcedure = "/streambus.v1.CursorService/Poll"
 )
@@ -54,14 +56,6 @@ var (
 			StreamType:       connect.StreamTypeServer,
 			Schema:           File_streambus_v1_records_proto.Services().ByName("RecordService").Methods().ByName("Read"),
 			Procedure:        RecordServiceReadProcedure,
-			IdempotencyLevel: connect.IdempotencyNoSideEffects,
-		}
-	})
-	recordServiceSearchSpec = sync.OnceValue(func() connect.Spec {
-		return connect.Spec{
-			StreamType:       connect.StreamTypeServer,
-			Schema:           File_streambus_v1_records_proto.Services().ByName("RecordService").Methods().ByName("Search"),
-			Procedure:        RecordServiceSearchProcedure,
 			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
@@ -114,8 +108,6 @@ var (
 type RecordServiceClient interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest) (RecordServiceReadClientStream, error)
-	// Search returns a page of the records of all partitions as one list, the newest or the oldest first.
-	Search(context.Context, *SearchRequest) (RecordServiceSearchClientStream, error)
 	// Produce writes records and responds when all are acknowledged or have failed. The call fails if no record is acknowledged.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
 	// ProduceStream writes a stream of records and acknowledges each, possibly out of order. If any has failed, it ends with an error that counts them.
@@ -153,26 +145,6 @@ func (s RecordServiceReadClientStream) Receive() (*ReadResponse, error) {
 // Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
 // stream abandoned before io.EOF.
 func (s RecordServiceReadClientStream) Close() error {
-	return s.stream.Close()
-}
-
-// RecordServiceSearchClientStream is the client stream for the RecordService's Search RPC.
-type RecordServiceSearchClientStream struct {
-	stream connect.ClientStream
-}
-
-// Receive returns the next response message from the server.
-func (s RecordServiceSearchClientStream) Receive() (*SearchResponse, error) {
-	var res SearchResponse
-	if err := s.stream.Receive(&res); err != nil {
-		return nil, err
-	}
-	return &res, nil
-}
-
-// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
-// stream abandoned before io.EOF.
-func (s RecordServiceSearchClientStream) Close() error {
 	return s.stream.Close()
 }
 
@@ -311,8 +283,6 @@ func (s RecordServiceConsumeClientStream) Close() error {
 type RecordServiceHandler interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest, RecordServiceReadServerStream) error
-	// Search returns a page of the records of all partitions as one list, the newest or the oldest first.
-	Search(context.Context, *SearchRequest, RecordServiceSearchServerStream) error
 	// Produce writes records and responds when all are acknowledged or have failed. The call fails if no record is acknowledged.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
 	// ProduceStream writes a stream of records and acknowledges each, possibly out of order. If any has failed, it ends with an error that counts them.
@@ -333,7 +303,6 @@ func RegisterRecordServiceHandler(server *connect.Server, svc RecordServiceHandl
 	adapter := recordServiceHandler{svc: svc}
 	server.Register(
 		connect.Method{Spec: recordServiceReadSpec(), Handler: adapter.read},
-		connect.Method{Spec: recordServiceSearchSpec(), Handler: adapter.search},
 		connect.Method{Spec: recordServiceProduceSpec(), Handler: adapter.produce},
 		connect.Method{Spec: recordServiceProduceStreamSpec(), Handler: adapter.produceStream},
 		connect.Method{Spec: recordServiceReadBatchesSpec(), Handler: adapter.readBatches},
@@ -355,21 +324,6 @@ func (s RecordServiceReadServerStream) SendHeaders() error {
 
 // Send sends a response message to the client.
 func (s RecordServiceReadServerStream) Send(res *ReadResponse) error {
-	return s.stream.Send(res)
-}
-
-// RecordServiceSearchServerStream is the server stream for the RecordService's Search RPC.
-type RecordServiceSearchServerStream struct {
-	stream connect.ServerStream
-}
-
-// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
-func (s RecordServiceSearchServerStream) SendHeaders() error {
-	return s.stream.SendHeaders()
-}
-
-// Send sends a response message to the client.
-func (s RecordServiceSearchServerStream) Send(res *SearchResponse) error {
 	return s.stream.Send(res)
 }
 
@@ -470,10 +424,6 @@ func (UnimplementedRecordServiceHandler) Read(context.Context, *ReadRequest, Rec
 	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Read is not implemented")
 }
 
-func (UnimplementedRecordServiceHandler) Search(context.Context, *SearchRequest, RecordServiceSearchServerStream) error {
-	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Search is not implemented")
-}
-
 func (UnimplementedRecordServiceHandler) Produce(context.Context, *ProduceRequest) (*ProduceResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Produce is not implemented")
 }
@@ -508,14 +458,6 @@ func (c *recordServiceClient) Read(ctx context.Context, req *ReadRequest) (Recor
 		return RecordServiceReadClientStream{}, err
 	}
 	return RecordServiceReadClientStream{stream: stream}, nil
-}
-
-func (c *recordServiceClient) Search(ctx context.Context, req *SearchRequest) (RecordServiceSearchClientStream, error) {
-	stream, err := c.client.CallServerStream(ctx, recordServiceSearchSpec(), req)
-	if err != nil {
-		return RecordServiceSearchClientStream{}, err
-	}
-	return RecordServiceSearchClientStream{stream: stream}, nil
 }
 
 func (c *recordServiceClient) Produce(ctx context.Context, req *ProduceRequest) (*ProduceResponse, error) {
@@ -576,14 +518,6 @@ func (h recordServiceHandler) read(ctx context.Context, _ connect.Spec, stream c
 	return h.svc.Read(ctx, &req, RecordServiceReadServerStream{stream: stream})
 }
 
-func (h recordServiceHandler) search(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
-	var req SearchRequest
-	if err := stream.Receive(&req); err != nil {
-		return err
-	}
-	return h.svc.Search(ctx, &req, RecordServiceSearchServerStream{stream: stream})
-}
-
 func (h recordServiceHandler) produce(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	var req ProduceRequest
 	if err := stream.Receive(&req); err != nil {
@@ -626,6 +560,108 @@ func (h recordServiceHandler) deleteRecords(ctx context.Context, _ connect.Spec,
 		return err
 	}
 	return stream.Send(res)
+}
+
+var (
+	searchServiceSearchSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeServer,
+			Schema:           File_streambus_v1_records_proto.Services().ByName("SearchService").Methods().ByName("Search"),
+			Procedure:        SearchServiceSearchProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
+		}
+	})
+)
+
+// SearchServiceClient is a client for the streambus.v1.SearchService service.
+type SearchServiceClient interface {
+	// Search returns a page of the records of all partitions as one list, the newest or the oldest first.
+	Search(context.Context, *SearchRequest) (SearchServiceSearchClientStream, error)
+}
+
+// NewSearchServiceClient constructs a client for the streambus.v1.SearchService service. Multiple
+// service clients may share a single connect.Client.
+func NewSearchServiceClient(client *connect.Client) SearchServiceClient {
+	return &searchServiceClient{client: client}
+}
+
+// SearchServiceSearchClientStream is the client stream for the SearchService's Search RPC.
+type SearchServiceSearchClientStream struct {
+	stream connect.ClientStream
+}
+
+// Receive returns the next response message from the server.
+func (s SearchServiceSearchClientStream) Receive() (*SearchResponse, error) {
+	var res SearchResponse
+	if err := s.stream.Receive(&res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
+// stream abandoned before io.EOF.
+func (s SearchServiceSearchClientStream) Close() error {
+	return s.stream.Close()
+}
+
+// SearchServiceHandler is an implementation of the streambus.v1.SearchService service.
+type SearchServiceHandler interface {
+	// Search returns a page of the records of all partitions as one list, the newest or the oldest first.
+	Search(context.Context, *SearchRequest, SearchServiceSearchServerStream) error
+}
+
+// RegisterSearchServiceHandler registers svc as the streambus.v1.SearchService implementation on
+// server.
+func RegisterSearchServiceHandler(server *connect.Server, svc SearchServiceHandler) {
+	adapter := searchServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: searchServiceSearchSpec(), Handler: adapter.search},
+	)
+}
+
+// SearchServiceSearchServerStream is the server stream for the SearchService's Search RPC.
+type SearchServiceSearchServerStream struct {
+	stream connect.ServerStream
+}
+
+// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
+func (s SearchServiceSearchServerStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a response message to the client.
+func (s SearchServiceSearchServerStream) Send(res *SearchResponse) error {
+	return s.stream.Send(res)
+}
+
+// UnimplementedSearchServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedSearchServiceHandler struct{}
+
+func (UnimplementedSearchServiceHandler) Search(context.Context, *SearchRequest, SearchServiceSearchServerStream) error {
+	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.SearchService.Search is not implemented")
+}
+
+type searchServiceClient struct {
+	client *connect.Client
+}
+
+func (c *searchServiceClient) Search(ctx context.Context, req *SearchRequest) (SearchServiceSearchClientStream, error) {
+	stream, err := c.client.CallServerStream(ctx, searchServiceSearchSpec(), req)
+	if err != nil {
+		return SearchServiceSearchClientStream{}, err
+	}
+	return SearchServiceSearchClientStream{stream: stream}, nil
+}
+
+type searchServiceHandler struct{ svc SearchServiceHandler }
+
+func (h searchServiceHandler) search(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req SearchRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	return h.svc.Search(ctx, &req, SearchServiceSearchServerStream{stream: stream})
 }
 
 var (

@@ -2237,16 +2237,17 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\awaiting\x18\a \x01(\x03H\x01R\awaiting\x88\x01\x01B\b\n" +
 	"\x06_errorB\n" +
 	"\n" +
-	"\b_waiting2\xfc\x04\n" +
+	"\b_waiting2\xb0\x04\n" +
 	"\rRecordService\x12D\n" +
-	"\x04Read\x12\x19.streambus.v1.ReadRequest\x1a\x1a.streambus.v1.ReadResponse\"\x03\x90\x02\x010\x01\x12J\n" +
-	"\x06Search\x12\x1b.streambus.v1.SearchRequest\x1a\x1c.streambus.v1.SearchResponse\"\x03\x90\x02\x010\x01\x12F\n" +
+	"\x04Read\x12\x19.streambus.v1.ReadRequest\x1a\x1a.streambus.v1.ReadResponse\"\x03\x90\x02\x010\x01\x12F\n" +
 	"\aProduce\x12\x1c.streambus.v1.ProduceRequest\x1a\x1d.streambus.v1.ProduceResponse\x12H\n" +
 	"\rProduceStream\x12\x14.streambus.v1.Record\x1a\x1d.streambus.v1.Acknowledgement(\x010\x01\x12R\n" +
 	"\vReadBatches\x12\x19.streambus.v1.ReadRequest\x1a!.streambus.v1.ReadBatchesResponse\"\x03\x90\x02\x010\x01\x12M\n" +
 	"\x0eProduceBatches\x12\x13.streambus.v1.Batch\x1a\".streambus.v1.BatchAcknowledgement(\x010\x01\x12J\n" +
 	"\aConsume\x12\x1c.streambus.v1.ConsumeRequest\x1a\x1d.streambus.v1.ConsumeResponse(\x010\x01\x12X\n" +
-	"\rDeleteRecords\x12\".streambus.v1.DeleteRecordsRequest\x1a#.streambus.v1.DeleteRecordsResponse2V\n" +
+	"\rDeleteRecords\x12\".streambus.v1.DeleteRecordsRequest\x1a#.streambus.v1.DeleteRecordsResponse2[\n" +
+	"\rSearchService\x12J\n" +
+	"\x06Search\x12\x1b.streambus.v1.SearchRequest\x1a\x1c.streambus.v1.SearchResponse\"\x03\x90\x02\x010\x012V\n" +
 	"\rCursorService\x12E\n" +
 	"\x04Poll\x12\x1c.streambus.v1.ConsumeRequest\x1a\x1d.streambus.v1.ConsumeResponse0\x01BCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
@@ -2318,22 +2319,22 @@ var file_streambus_v1_records_proto_depIdxs = []int32{
 	22, // 24: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
 	24, // 25: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
 	2,  // 26: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
-	6,  // 27: streambus.v1.RecordService.Search:input_type -> streambus.v1.SearchRequest
-	9,  // 28: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
-	0,  // 29: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
-	2,  // 30: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
-	12, // 31: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
-	16, // 32: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
-	20, // 33: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
+	9,  // 27: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
+	0,  // 28: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
+	2,  // 29: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
+	12, // 30: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
+	16, // 31: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
+	20, // 32: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
+	6,  // 33: streambus.v1.SearchService.Search:input_type -> streambus.v1.SearchRequest
 	16, // 34: streambus.v1.CursorService.Poll:input_type -> streambus.v1.ConsumeRequest
 	3,  // 35: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
-	7,  // 36: streambus.v1.RecordService.Search:output_type -> streambus.v1.SearchResponse
-	10, // 37: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
-	11, // 38: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
-	14, // 39: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
-	15, // 40: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
-	18, // 41: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
-	21, // 42: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
+	10, // 36: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
+	11, // 37: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
+	14, // 38: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
+	15, // 39: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
+	18, // 40: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
+	21, // 41: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
+	7,  // 42: streambus.v1.SearchService.Search:output_type -> streambus.v1.SearchResponse
 	18, // 43: streambus.v1.CursorService.Poll:output_type -> streambus.v1.ConsumeResponse
 	35, // [35:44] is the sub-list for method output_type
 	26, // [26:35] is the sub-list for method input_type
@@ -2365,7 +2366,7 @@ func file_streambus_v1_records_proto_init() {
 			NumEnums:      0,
 			NumMessages:   24,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_streambus_v1_records_proto_goTypes,
 		DependencyIndexes: file_streambus_v1_records_proto_depIdxs,
