@@ -379,15 +379,21 @@ func TestDisklessOffsetsByTime(t *testing.T) {
 		base := time.Now().UnixMilli()
 		z.produceBatch(base, 10, 90, 20)
 		z.produceBatch(base, 30, 50, 40)
+		const maxTimestamp = -3
+		list := func(at int64) (kadm.ListedOffsets, error) {
+			if at == maxTimestamp {
+				return z.admin.ListMaxTimestampOffsets(t.Context(), "orders")
+			}
+			return z.admin.ListOffsetsAfterMilli(t.Context(), at, "orders")
+		}
 		expect := func(at, offset, timestamp int64) {
 			t.Helper()
-			listed, err := z.admin.ListOffsetsAfterMilli(t.Context(), at, "orders")
+			listed, err := list(at)
 			z.check(errors.Join(err, listed.Error()))
 			if got := listed["orders"][0]; got.Offset != offset || got.Timestamp != base+timestamp {
 				t.Errorf("found offset %d at %d, want %d at %d", got.Offset, got.Timestamp-base, offset, timestamp)
 			}
 		}
-		const maxTimestamp = -3
 		expect(base+11, 1, 90)
 		expect(maxTimestamp, 1, 90)
 		_, err := z.admin.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: 2}}})
