@@ -10,9 +10,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// setFlushInterval sets the topic's flush.ms, or removes it if value is nil.
+// setFlushInterval gives the topic the flush policy interval with this flush.ms, or removes both if value is nil.
 func (f *parkedFollower) setFlushInterval(t *testing.T, value *string) {
-	change := controller.ChangeConfig{Kind: controller.TopicConfig, Name: "t", Set: map[string]*string{"flush.ms": value}}
+	change := controller.ChangeConfig{Kind: controller.TopicConfig, Name: "t", Set: map[string]*string{"flush.ms": value, "flush.policy": nil}}
+	if value != nil {
+		change.Set["flush.policy"] = new("interval")
+	}
 	_, err := f.b.quorum.Submit(t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}})
 	must(t, err)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/internal/config"
 	"github.com/streambus/streambus/internal/health/production"
 	"github.com/streambus/streambus/internal/system/resources"
+	"github.com/streambus/streambus/partition"
 )
 
 func TestBudgetSizesTheFetchSessionCache(t *testing.T) {
@@ -60,7 +61,7 @@ func TestFlushSchedulerIntervalOnlyShortensTheInterval(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := flushInterval(cfg); got != want {
+		if got := partition.FlushInterval(cfg); got != want {
 			t.Errorf("%q: the interval is %v, want %v", settings, got, want)
 		}
 	}

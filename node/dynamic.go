@@ -36,7 +36,7 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	for e := range n.engines {
 		e.SetProducerExpiration(n.o.Config.Duration("producer.id.expiration.ms"))
 		e.SetFlushPolicy(partition.FlushPolicy(n.o.Config))
-		e.SetFlushInterval(flushInterval(n.o.Config))
+		e.SetFlushInterval(partition.FlushInterval(n.o.Config))
 		e.SetCleaning(cleanerSettings(n.o.Config, &n.settings.budget))
 		e.SetCleanerThreads(int(n.o.Config.Int64("log.cleaner.threads")))
 	}

@@ -224,7 +224,7 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		o.RecycleBytes = -1
 	}
 	o.ReserveBytes = reserveBytes(c)
-	o.FlushInterval = flushInterval(c)
+	o.FlushInterval = partition.FlushInterval(c)
 	o.MaintenanceInterval = maintenanceInterval(c)
 	return o
 }
@@ -251,18 +251,6 @@ func cleanerSettings(c *config.Config, b *budget) (interval time.Duration, mapBy
 		bytesPerSecond = max(int64(rate), 1)
 	}
 	return max(c.Duration("log.cleaner.backoff.ms"), time.Millisecond), b.cleanerBytes(c), bytesPerSecond
-}
-
-// flushInterval returns the interval for log.flush.policy=interval. If none is configured it returns 0, which selects
-// the engine's default, because Kafka's default is never to flush.
-func flushInterval(c *config.Config) time.Duration {
-	if c.IsSet("log.flush.interval.ms") && c.Origin("log.flush.interval.ms") != config.OriginDefault {
-		return c.Duration("log.flush.interval.ms")
-	}
-	if d := c.Duration("log.flush.scheduler.interval.ms"); d > 0 && d < log.DefaultFlushInterval {
-		return d
-	}
-	return 0
 }
 
 // internalReplicas returns the replication factors that the internal topics grow to as brokers join. It omits topics

@@ -310,9 +310,10 @@ func TestABrokerFlushesOnlyIfAllItsTopicsDo(t *testing.T) {
 		}
 		check("no topics", 1, true)
 		c.topic("orders", 1)
-		c.topic("each", 1, "flush.messages", "1", "flush.ms", "50")
+		c.topic("each", 1, "flush.messages", "1", "flush.policy", "interval")
+		c.topic("timed", 1, "flush.ms", "50")
 		check("all flush", 1, true)
-		c.create("later", [][]int32{{2, 3}}, "flush.ms", "50")
+		c.create("later", [][]int32{{2, 3}}, "flush.policy", "interval")
 		check("a topic of others", 1, true)
 		check("one flushes later", 2, false)
 		later, _ := c.image().Topic("later")

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -24,24 +25,34 @@ import (
 //
 // replication.Rules.Durable is set for "always" and "adaptive", and the logs of both have log.FlushAlways.
 
-// topicFlushPolicy returns the name of a topic's policy, and the interval that the topic sets, or 0. The first of these decides:
+// topicFlushPolicy returns the name of a topic's policy, and its interval, or 0 for the broker's.
 //
-//  1. flush.messages=1 selects "always".
-//  2. The topic's own flush.policy.
-//  3. The topic's own flush.ms selects "interval". The broker's log.flush.interval.ms does not, because it is a parameter of that policy.
-//  4. The broker's log.flush.policy.
-func topicFlushPolicy(c *config.TopicConfig, overrides map[string]string) (policy string, interval time.Duration) {
+// Only flush.policy can make a topic sync less than the broker does. As in Kafka, flush.messages and flush.ms add syncs:
+// flush.messages=1 selects "always", and flush.ms turns "never" into "interval". flush.ms can exceed the broker's interval only where the
+// topic itself selects "interval".
+func topicFlushPolicy(broker *config.Config, c *config.TopicConfig, overrides map[string]string) (policy string, interval time.Duration) {
 	_, ownPolicy := overrides["flush.policy"]
-	_, ownInterval := overrides["flush.ms"]
 	switch {
 	case c.FlushMessages == 1:
 		return "always", 0
-	case !ownInterval || c.FlushInterval == math.MaxInt64:
+	case c.FlushInterval == math.MaxInt64 || durable(logFlushPolicy(c.FlushPolicy)):
 		return c.FlushPolicy, 0
-	case ownPolicy:
-		return c.FlushPolicy, c.FlushInterval
+	case c.FlushPolicy == "interval" && !ownPolicy:
+		return "interval", min(c.FlushInterval, cmp.Or(FlushInterval(broker), log.DefaultFlushInterval))
 	}
 	return "interval", c.FlushInterval
+}
+
+// FlushInterval returns the interval for log.flush.policy=interval. If none is configured it returns 0, which selects
+// the engine's default, because Kafka's default is never to flush.
+func FlushInterval(c *config.Config) time.Duration {
+	if c.IsSet("log.flush.interval.ms") && c.Origin("log.flush.interval.ms") != config.OriginDefault {
+		return c.Duration("log.flush.interval.ms")
+	}
+	if d := c.Duration("log.flush.scheduler.interval.ms"); d > 0 && d < log.DefaultFlushInterval {
+		return d
+	}
+	return 0
 }
 
 // FlushPolicy returns the storage engines' policy for the current value of log.flush.policy. The Manager gives each log its topic's.

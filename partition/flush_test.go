@@ -22,8 +22,15 @@ func TestPrecedenceOfFlushConfigs(t *testing.T) {
 		{"never", nil, log.FlushNever, 0},
 		{"never", map[string]string{"flush.policy": "always"}, log.FlushAlways, 0},
 		{"always", map[string]string{"flush.policy": "interval"}, log.FlushInterval, 0},
-		{"always", map[string]string{"flush.ms": "1000"}, log.FlushInterval, time.Second},
-		{"never", map[string]string{"flush.ms": "1000", "flush.policy": "always"}, log.FlushAlways, time.Second},
+		{"always", map[string]string{"flush.ms": "1000"}, log.FlushAlways, 0},
+		{"adaptive", map[string]string{"flush.ms": "1000"}, log.FlushAlways, 0},
+		{"always", map[string]string{"flush.messages": "1000"}, log.FlushAlways, 0},
+		{"interval", map[string]string{"flush.ms": "1000"}, log.FlushInterval, 7 * time.Millisecond},
+		{"interval", map[string]string{"flush.ms": "3"}, log.FlushInterval, 3 * time.Millisecond},
+		{"never", map[string]string{"flush.ms": "1000"}, log.FlushInterval, time.Second},
+		{"always", map[string]string{"flush.ms": "1000", "flush.policy": "interval"}, log.FlushInterval, time.Second},
+		{"always", map[string]string{"flush.ms": "1000", "flush.policy": "never"}, log.FlushInterval, time.Second},
+		{"never", map[string]string{"flush.ms": "1000", "flush.policy": "always"}, log.FlushAlways, 0},
 		{"never", map[string]string{"flush.messages": "1", "flush.policy": "never"}, log.FlushAlways, 0},
 	} {
 		broker, _, err := config.Load(config.Sources{Set: []string{"log.flush.policy=" + c.broker, "log.flush.interval.ms=7"}})

@@ -129,7 +129,7 @@ func TestRelaxingATopicCommitsNoRecordInARing(t *testing.T) {
 			m := startMixedPair(t, direct, direct)
 			release := m.holdWALWrites(slow)
 			m.replicate()
-			m.setFlushConfig("flush.ms", "3600000")
+			m.setFlushConfig("flush.policy", "interval", "flush.ms", "3600000")
 			m.wantUncommitted()
 			if got := m.target(replication.AcksLeader); slow == 1 && got != m.committed {
 				t.Errorf("acks=1 is acknowledged up to %d, but the file ends at %d", got, m.committed)
@@ -163,7 +163,7 @@ func TestFollowerSyncsWhileItsLeaderRequiresIt(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		m := startMixedPair(t, replicaSetup{"always", log.WALBuffered}, replicaSetup{"never", log.WALBuffered})
 		for range 2 {
-			m.setFlushConfig("flush.ms", "3600000")
+			m.setFlushConfig("flush.policy", "interval", "flush.ms", "3600000")
 			m.mustProduce(m.id, "b")
 			release := holdSyncs(t, m.nodes[3].faults)
 			m.replicate()

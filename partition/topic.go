@@ -68,7 +68,7 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	t.validation = topicconfig.ValidationOf(overrides)
 	t.sampled = c.SampledValidation && err == nil && config.CheckSampledValidation(overrides, &c) == nil
 	t.throttledIn, t.throttledOut = newReplicaNames(c.FollowerThrottledReplicas), newReplicaNames(c.LeaderThrottledReplicas)
-	policy, interval := topicFlushPolicy(&c, overrides)
+	policy, interval := topicFlushPolicy(broker, &c, overrides)
 	t.log.Policy = logFlushPolicy(policy)
 	t.log.FlushInterval = interval
 	t.adaptive = policy == adaptivePolicy

@@ -4,7 +4,7 @@ package partition
 //
 // A broker that registers after a crash must list the topics in which it acknowledged records before they were durable.
 // Otherwise the controller could elect its shortened log over a complete one. The current configuration is not
-// sufficient: an operator may react to a power failure by setting log.flush.policy=always, or by removing flush.ms,
+// sufficient: an operator may react to a power failure by setting log.flush.policy=always, or by removing flush.policy,
 // before the broker starts again.
 //
 // So each directory has a note of the topics that have had a relaxed flush policy at any time since the broker's last
@@ -72,8 +72,7 @@ func UnflushedBeforeCrash(broker *config.Config, image *controller.Image, node i
 // isUnflushed reports whether a topic with a replica on the node relaxes the broker's policy "always".
 func isUnflushed(broker *config.Config, image *controller.Image, node int32, t *controller.Topic) bool {
 	overrides := image.Config(controller.TopicConfig, t.Name)
-	own := overrides["flush.ms"] != "" || overrides["flush.policy"] != ""
-	if !own || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hasReplica(p, node) }) {
+	if overrides["flush.policy"] == "" || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hasReplica(p, node) }) {
 		return false
 	}
 	settings, err := newTopicSettings(t.Name, broker, overrides)

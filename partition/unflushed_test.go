@@ -33,14 +33,14 @@ func TestRegistrationReportsTheFlushPolicyOfTheLastProcess(t *testing.T) {
 	})
 }
 
-func TestRegistrationReportsTopicsWhoseFlushIntervalWasRemoved(t *testing.T) {
+func TestRegistrationReportsTopicsWhoseFlushPolicyWasRemoved(t *testing.T) {
 	testwait.Bubble(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		n.topic("durable", 1, "retention.ms", "1000")
-		created := n.topic("created", 1, "flush.ms", "50")
+		created := n.topic("created", 1, "flush.policy", "interval")
 		altered := n.topic("altered", 1)
-		n.happen(setConfigs("altered", "flush.ms", "50")...)
-		n.happen(&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.TopicConfig, Name: "altered"}, Key: "flush.ms"})
+		n.happen(setConfigs("altered", "flush.policy", "interval")...)
+		n.happen(&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.TopicConfig, Name: "altered"}, Key: "flush.policy"})
 		n.expectUnflushed("always", true, created, altered)
 
 		// This change is made while the node is down.

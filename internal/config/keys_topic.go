@@ -33,7 +33,7 @@ var topicKeys = []Key{
 	{Name: "flush.messages", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Meaning: Served,
 		Doc: "1 flushes before every acknowledgement, regardless of flush.policy. Larger numbers have no effect."},
 	{Name: "flush.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Meaning: Served,
-		Doc: "Time between flushes. On a topic that does not set flush.policy, it selects the policy interval."},
+		Doc: "Max time between flushes under the flush policies interval and never. Unless the topic sets flush.policy, it can only add flushes."},
 	{Name: "flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "adaptive", "interval", "never"}, Meaning: Own,
 		Doc: "When records are flushed to disk: before the acknowledgement; just after it while the ISR spans three racks; every flush.ms; or by the operating system."},
 	{Name: "follower.replication.throttled.replicas", Type: List, Valid: throttled{}, Meaning: Served,

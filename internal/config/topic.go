@@ -43,7 +43,7 @@ type TopicConfig struct {
 	MinInSyncReplicas int
 	UncleanElection   bool
 
-	FlushPolicy   string        // FlushMessages, and a FlushInterval of the topic itself, may override it
+	FlushPolicy   string        // FlushMessages and FlushInterval may add flushes
 	FlushMessages int64         // 1 flushes before every acknowledgement; math.MaxInt64 says nothing
 	FlushInterval time.Duration // the largest says nothing
 

@@ -97,7 +97,7 @@ func topicDefaultsOf(c *Config) *topicDefaults {
 		k := &topicRows[i]
 		values[k.Name], _, _ = c.topicDefault(k)
 	}
-	// The broker's log.flush.interval.ms is the interval of its own flush policy; it must not weaken "always".
+	// The broker's log.flush.interval.ms is the interval of its own flush policy, and does not change "never".
 	values["flush.ms"] = int64(math.MaxInt64)
 	d := &topicDefaults{under, values, typedTopic(values), c.checkTogether(values)}
 	c.defaults.Store(d)

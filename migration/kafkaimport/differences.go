@@ -95,8 +95,6 @@ func (d differences) addTopicConfig(topic, name, value string) {
 	case name == "message.timestamp.difference.max.ms":
 		d.add(timestampLimits, "topic "+topic)
 	case !known || value == key.Default:
-	case name == "flush.ms":
-		d.add("flush.ms selects the flush policy interval, whose acknowledgements do not wait for syncs", "topic "+topic)
 	case key.Meaning == config.Accepted:
 		d.add("these topic configs have no effect", name)
 	}

@@ -24,7 +24,7 @@ func TestDifferencesNameOnlyWhatTheClusterUses(t *testing.T) {
 	}
 	got := strings.Join(Differences(Source{
 		Broker:   map[string]string{"metric.reporters": "x.Reporter", "vendor.key": "hunter2"},
-		Topics:   map[string]map[string]string{"a": {"flush.ms": "5", "preallocate": "true"}},
+		Topics:   map[string]map[string]string{"a": {"message.timestamp.difference.max.ms": "5", "preallocate": "true"}},
 		ACLs:     []security.ACL{{Principal: "Group:ops", Host: "::1"}},
 		SyncTime: 4 * time.Millisecond, BeforeKafka4: true,
 	}, c), "\n")

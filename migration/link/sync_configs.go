@@ -106,11 +106,6 @@ func copiedConfigs(source []kmsg.DescribeConfigsResponseResourceConfig, defaults
 			set[c.Name] = *c.Value
 		}
 	}
-	for _, c := range source {
-		if c.Name == "flush.policy" && c.Source == kmsg.ConfigSourceDynamicTopicConfig {
-			delete(set, "flush.ms") // by itself, it would select the policy interval
-		}
-	}
 	return set
 }
 

@@ -216,6 +216,7 @@ func (t topicPlan) configs() map[string]*string {
 	case t.own && t.rules.policy == always:
 		set("flush.messages", "1")
 	case t.own:
+		set("flush.policy", "interval")
 		set("flush.ms", "50")
 	}
 	if t.tiered {

@@ -87,7 +87,7 @@ var checks = []Check{
 		Name: FlushPolicy, Title: "Flush policy", Manual: "durability.md",
 		Requirement: "Every node and topic has the flush policy `always` or `adaptive`.",
 		Why:         "Under `interval` and `never`, as in Kafka, a power failure of all replicas loses acknowledged records, and can tear transactions.",
-		Fix:         "Set `log.flush.policy=adaptive`, or remove it. Remove `flush.policy` and `flush.ms` from the topic.",
+		Fix:         "Set `log.flush.policy=adaptive`, or remove it. Remove `flush.policy` from the topic.",
 	},
 	{
 		Name: Authentication, Title: "Authentication", Manual: "security.md#client-authentication",

@@ -86,7 +86,8 @@ func TestSlowDiskHandsOverAndReturns(t *testing.T) {
 		c.createTopic("pair", id, next)
 		c.createTopic("unsynced", id, next, third)
 		c.setTopicConfig(good, "unsynced", "flush.ms", "3600000")
-		await(t, "the topic is not synced", c.nodes[1:], func(img *controller.Image) bool { return len(img.Config(controller.TopicConfig, "unsynced")) > 0 })
+		c.setTopicConfig(good, "unsynced", "flush.policy", "interval")
+		await(t, "the topic is not synced", c.nodes[1:], func(img *controller.Image) bool { return len(img.Config(controller.TopicConfig, "unsynced")) == 2 })
 		c.write(good, "led", "before")
 
 		repair := c.slowDown(id, "data")

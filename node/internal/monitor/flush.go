@@ -3,9 +3,7 @@ package monitor
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
@@ -16,14 +14,10 @@ import (
 
 // ownFlushPolicy returns the policy that a topic's configs select (partition/flush.go), or "" for the broker's.
 func ownFlushPolicy(configs map[string]string) string {
-	policy, interval := config.Canonical(configs, "flush.policy"), config.Canonical(configs, "flush.ms")
-	switch {
-	case config.Canonical(configs, "flush.messages") == "1":
+	if config.Canonical(configs, "flush.messages") == "1" {
 		return "always"
-	case policy == "" && interval != "" && interval != strconv.FormatInt(math.MaxInt64, 10):
-		return "interval"
 	}
-	return policy
+	return config.Canonical(configs, "flush.policy")
 }
 
 // addAdaptiveFlushing says why a topic under the flush policy adaptive always waits for syncs.

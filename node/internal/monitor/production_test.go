@@ -73,7 +73,7 @@ func TestProductionChecks(t *testing.T) {
 		"backups not_checked since the last start":              func() { in.nodes[2].FirstBackupRound = time.Unix(2, 0) },
 		"unsafe_settings failed orders: unclean":                func() { set("unclean.leader.election.enable", "true") },
 		"flush_policy failed orders: the flush policy is never": func() { set("flush.policy", "never") },
-		"flush_policy failed is interval":                       func() { set("flush.ms", "100") },
+		"flush_policy failed is interval":                       func() { set("flush.policy", "interval") },
 		"feature_levels failed level 1":                         func() { in.cluster.Features = []health.Feature{{Level: 1, Max: 2}} },
 		"preview_features failed orders: diskless":              func() { set("diskless.enable", "true") },
 	} {

@@ -35,7 +35,7 @@ func (o *overrides) of(node int) pernode.Overrides {
 type mixFlushPolicies struct {
 	Nodes   []flushSetup // the leader of the load first; they restart in this order
 	WriteMs int          // how long a write or a sync of a slow WAL takes
-	// Changes are the topic configs that the load gets in turn: "flush.ms", "flush.messages", or "" for neither.
+	// Changes are the topic configs that the load gets in turn: "flush.ms" (with the policy interval), "flush.messages", or "" for neither.
 	Changes []string `json:",omitempty"`
 	// Transaction runs before the changes, so that markers and the coordinators' logs are replicated under the mixed policies too.
 	Transaction *transact `json:",omitempty"`
@@ -149,9 +149,9 @@ func (op *mixFlushPolicies) changeUnderLoad(r *run, load *load) (config string) 
 // other nodes.
 func (r *run) setFlushConfig(config string, partitions []*partition) {
 	var changes []kmsg.IncrementalAlterConfigsRequestResourceConfig
-	for name, value := range map[string]string{"flush.ms": "5000", "flush.messages": "1"} {
+	for name, value := range map[string]string{"flush.policy": "interval", "flush.ms": "5000", "flush.messages": "1"} {
 		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Op: kmsg.IncrementalAlterConfigOpDelete}
-		if name == config {
+		if name == config || (name == "flush.policy" && config == "flush.ms") {
 			change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, &value
 		}
 		changes = append(changes, change)
