@@ -2,6 +2,8 @@ package backup
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/internal/system/env"
@@ -17,6 +19,17 @@ type pointWatcher struct {
 	newestAt time.Time            // its time, with a monotonic reading
 	examined kafkaproto.Timestamp // rounds up to here need not be listed again
 	cause    string
+
+	listedFrom kafkaproto.Timestamp // all later rounds have been listed
+	writers    map[int32]bool       // the nodes that have one of those
+}
+
+// Listing names the nodes of which the store has had a complete round between two times. A node that has completed one in between, and
+// before the listing began, but is not among them, writes to another store.
+type Listing struct {
+	After   time.Time // the time of a round
+	Began   time.Time // with a monotonic reading
+	Writers []int32
 }
 
 // WatchRestorePoints calls Events.RestorePoint, which must be set, until ctx ends. Only two nodes read the store: the active controller, and
@@ -71,6 +84,10 @@ func (w *pointWatcher) check(ctx context.Context, now time.Time) error {
 	}
 	w.catalog = c
 	w.cause = s.cause
+	w.noteWriters(c, s)
+	if f := w.o.Events.Listed; f != nil {
+		f(Listing{After: steps.time(w.listedFrom), Began: now, Writers: slices.Sorted(maps.Keys(w.writers))})
+	}
 	if s.found || s.at != 0 && (w.newest == 0 || s.at < w.newest) {
 		age := max(label-steps.label(s.at), steps.between(s.at, present), 0)
 		at := now.Add(-time.Duration(age) * time.Millisecond)
@@ -89,6 +106,22 @@ func (w *pointWatcher) check(ctx context.Context, now time.Time) error {
 		w.examined = max(w.examined, c.times[max(len(c.times)-2*maxStep, 0)]-1) // a slow node may still complete the later ones
 	}
 	return nil
+}
+
+// noteWriters collects the nodes that have a round after the newest restore point.
+func (w *pointWatcher) noteWriters(c *Catalog, s pointSearch) {
+	if s.found || w.writers == nil {
+		w.listedFrom = s.at
+		w.writers = map[int32]bool{}
+	}
+	for at, round := range c.rounds {
+		if at <= w.listedFrom {
+			continue
+		}
+		for node := range round.nodes {
+			w.writers[node] = true
+		}
+	}
 }
 
 // search searches backwards from a round the first time, and later lists only the rounds that it has not examined.

@@ -51,6 +51,8 @@ type Events struct {
 	RestorePoint func(at time.Time, cause string)
 	// Restorable: the store has the rounds of all brokers for at. The time of RestorePoint is only an upper bound.
 	Restorable func(at time.Time)
+	// Listed: a node that watches the restore points has listed the rounds after the newest one.
+	Listed func(Listing)
 	// Lost: the store has lost an object that the restore point at needs. Later points may need it too, up to the next round.
 	Lost func(at time.Time)
 }

@@ -277,6 +277,8 @@ type Backup struct {
 	LateRoundMs int64 `json:"lateRoundMs,omitempty"`
 	// LostFrom is the oldest restore point that needs an object whose loss the node has noticed within the last day.
 	LostFrom time.Time `json:"lostFrom,omitzero"`
+	// PreviousRound is the complete round before the last one.
+	PreviousRound *BackupRound `json:"previousRound,omitempty"`
 	// RestorePoint is set on the nodes that watch the whole backup.
 	RestorePoint *RestorePoint `json:"restorePoint,omitempty"`
 }

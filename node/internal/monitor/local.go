@@ -86,11 +86,16 @@ type Local struct {
 	backup      health.Backup
 	pointAt     time.Time // the time of the newest restore point; zero unless this node watches them
 	pointCause  string
-	firstRound  time.Time // see production.Node
+	listing     backup.Listing
+	rounds      [2]completedRound // the last one, and the one before
+	firstRound  time.Time         // see production.Node
 	restorable  time.Time
 	lostFrom    time.Time // the oldest restore point that a recently noticed loss affects
 	lostNoticed time.Time
 }
+
+// completedRound is a backup round that this node has stored. ended has a monotonic reading.
+type completedRound struct{ at, ended time.Time }
 
 // newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
 func newLocal(ctx context.Context, version string, now time.Time) *Local {
@@ -128,6 +133,14 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		if l.firstRound.IsZero() {
 			l.firstRound = at
 		}
+		if s := l.sources.Load(); s != nil {
+			l.rounds = [2]completedRound{{at, s.Env.Clock.Now()}, l.rounds[0]}
+		}
+	}
+	events.Listed = func(listing backup.Listing) {
+		l.backupMu.Lock()
+		defer l.backupMu.Unlock()
+		l.listing = listing
 	}
 	events.Restorable = func(at time.Time) {
 		l.backupMu.Lock()
@@ -342,6 +355,9 @@ func (l *Local) backupStatus(s *Sources) *health.Backup {
 	if l.reportsLoss() {
 		b.LostFrom = l.lostFrom.UTC()
 	}
+	if previous := l.rounds[1]; !previous.at.IsZero() {
+		b.PreviousRound = &health.BackupRound{At: previous.at.UTC(), EndedAgeMs: s.Env.Clock.Now().Sub(previous.ended).Milliseconds()}
+	}
 	l.backupMu.Unlock()
 	b.AgeMs = s.Env.Clock.Now().Sub(cmp.Or(b.LastSuccess, l.started)).Milliseconds()
 	b.LastSuccess = b.LastSuccess.UTC()
@@ -357,7 +373,12 @@ func (l *Local) restorePoint(s *Sources) *health.RestorePoint {
 		return nil
 	}
 	maxAge := s.Config.Duration("backup.interval.ms") + min(health.MaxBackupDelay, s.Config.Duration("backup.retention.ms"))
-	return &health.RestorePoint{AgeMs: s.Env.Clock.Now().Sub(l.pointAt).Milliseconds(), MaxAgeMs: maxAge.Milliseconds(), Cause: l.pointCause}
+	now := s.Env.Clock.Now()
+	point := &health.RestorePoint{AgeMs: now.Sub(l.pointAt).Milliseconds(), MaxAgeMs: maxAge.Milliseconds(), Cause: l.pointCause}
+	if began := l.listing.Began; !began.IsZero() {
+		point.Listing = &health.RoundListing{After: l.listing.After.UTC(), Before: began.UTC(), AgeMs: now.Sub(began).Milliseconds(), Writers: l.listing.Writers}
+	}
+	return point
 }
 
 func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {

@@ -106,7 +106,7 @@ func (in *productionInput) evaluate(mayDescribe func(topic string) bool) *produc
 }
 
 // checkRestorePoint requires a restore point that every broker's current configuration has contributed to. With different stores or keys, each
-// node's rounds succeed, and the health report notices only after minutes.
+// node's rounds succeed, and the health report notices only later.
 func (in *productionInput) checkRestorePoint(r *production.Report) {
 	var needed, newest time.Time
 	cause := "try again after `backup.interval.ms`"
