@@ -12,7 +12,7 @@ import (
 // Fields of each partition in a follower's Fetch request.
 const (
 	TagFlushedEnd = 10000 // the follower's DurableOffset
-	TagCorruptAt  = 10001 // the offset at which the follower has received a batch with a wrong CRC
+	TagCorruptAt  = 10001 // the offset at which the follower has received a batch with a wrong CRC, or offsets that descend
 )
 
 // TagServesFrom is a field of partitions in a follower's Fetch request: the follower serves consumers from this offset

@@ -15,7 +15,7 @@ import (
 const corruptionCheckBytes = 4 << 20
 
 // corruptionChecker verifies suspect offsets, and starts the repair of corrupt replicas. An offset is suspect if a
-// follower has received a batch with a wrong CRC there, a read has failed, or the storage engine has marked a range as
+// follower has received a wrong CRC or descending offsets there, a read has failed, or the storage engine has marked a range as
 // unreadable (a hole).
 //
 // If a log is corrupt, it requests the controller to remove the replica from the ISR, and to elect another

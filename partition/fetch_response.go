@@ -206,10 +206,14 @@ func (f *followerState) decodeResponse(p *kmsg.FetchResponseTopicPartition) (rep
 	return resp, records
 }
 
-// appendableBatches verifies the batches of a fetch response, and returns those that can be appended. It omits batches
+// appendableBatches verifies the batches of a fetch response, and returns those that can be appended. It omits leading batches
 // below the fetch offset, an incomplete last batch, and batches of a leader epoch that this node does not know yet.
+//
+// No CRC covers base offsets, and a gap may come from compaction. So a base offset that is too high shows only when the next one descends,
+// and then no batch of the response can be trusted.
 func appendableBatches(records []byte, req replication.Fetch) ([]byte, error) {
 	from, to := 0, 0
+	next := kafkaproto.Offset(0)
 	for remaining := records; len(remaining) > 0; {
 		if len(remaining) < kafkaproto.PrefixLen {
 			break
@@ -228,9 +232,13 @@ func appendableBatches(records []byte, req replication.Fetch) ([]byte, error) {
 			}
 			return nil, kafkaproto.ErrCorruptMessage.With("%w", err)
 		}
+		if b.BaseOffset() < next || b.NextOffset() <= b.BaseOffset() {
+			return nil, kafkaproto.ErrCorruptMessage.With("offsets descend: the batch %d-%d follows offset %d", b.BaseOffset(), b.LastOffset(), next-1)
+		}
 		if b.PartitionLeaderEpoch() > req.CurrentEpoch {
 			break
 		}
+		next = b.NextOffset()
 		if remaining = tail; b.LastOffset() < req.Offset {
 			from = len(records) - len(tail)
 		}
