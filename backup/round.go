@@ -317,7 +317,7 @@ func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) e
 	}
 	read.Background()
 	r.chunk.grow(read.Bytes, r.chunkLimit())
-	data, err := read.AppendVerified(r.chunk.data)
+	data, err := read.Append(r.chunk.data)
 	read.Release()
 	if err != nil {
 		return err

@@ -284,6 +284,14 @@ func (c *conn) runInline() {
 	}
 }
 
+// cancelInline gives up an inline turn, for a handler that has to block after all.
+func (c *conn) cancelInline() {
+	if c.inlineReserved {
+		c.inlineReserved = false
+		c.s.tasks.CancelInline()
+	}
+}
+
 // markComplete marks a request as complete, and releases its frame. If it returns true, the caller has become the
 // connection's writer and must call c.write or schedule c.writeReady.
 func (c *conn) markComplete(r *request) bool {

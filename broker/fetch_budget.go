@@ -52,7 +52,7 @@ func (r *fetchBudget) add(result *partition.ReadResult, maxBytes int) {
 	read := result.Read
 	bytes := result.RecordBytes()
 	r.bytes += bytes
-	r.spans += len(read.Spans)
+	r.spans += read.SpanCount()
 	r.available += bytes
 	if result.More && r.bytes > 0 {
 		r.available += max(maxBytes-bytes, 0) // as in Kafka, which fills the limit with a partial batch

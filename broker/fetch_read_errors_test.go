@@ -40,7 +40,9 @@ func TestTruncatedFileFailsOnlyItsPartitionOfAFetch(t *testing.T) {
 				roundTrip[*kmsg.FetchResponse](cl, req)
 			}
 			read := b.partition("t", 1).Read(partition.ReadRequest{MaxBytes: 1 << 20, ReplicaID: -1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}).Read
-			span := read.Spans[0]
+			spans, err := read.Spans()
+			must(t, err)
+			span := spans[0]
 			must(t, os.Truncate(span.File.Name(), span.Pos+int64(span.Len)/2))
 			read.Release()
 

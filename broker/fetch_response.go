@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/fetchsession"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -59,14 +60,14 @@ func (f *fetch) respond(mayBlock bool) {
 	if f.throttled(estimate) { // before the records cost disk reads and CPU
 		return
 	}
-	f.verifyReads()
-	f.unpackReads()
+	b := newFetchBuilder(f)
+	b.finishReads()
 	bytes := f.bytesRead()
 	if bytes != estimate && !f.session.follower {
 		f.r.recordUsage(security.ConsumerByteRate, float64(bytes-estimate))
 	}
 	f.r.bulk = bytes >= bulkBytes
-	b := newFetchBuilder(f)
+	b.spareBytes = f.maxBytes - bytes
 	for p := f.session.first; p != nil; {
 		next := p.next
 		b.add(p)
@@ -107,54 +108,25 @@ func (f *fetch) respond(mayBlock bool) {
 	}
 }
 
-// unverifiedReads yields the reads whose records may have come from the disk.
-func (f *fetch) unverifiedReads(yield func(*log.Read) bool) {
-	for p := f.session.first; p != nil; p = p.next {
-		if r := p.result.Read; r != nil && r.NeedsVerification() && !yield(r) {
-			return
+// finishReads passes the results of all partitions to partition.Finish.
+func (b *fetchBuilder) finishReads() {
+	for p := b.f.session.first; p != nil; p = p.next {
+		if p.result.Read != nil && p.result.Read.Bytes > 0 {
+			b.results = append(b.results, &p.result)
 		}
 	}
+	b.f.finishReads(b.f.maxBytes, true, b.results...)
+	clear(b.results)
 }
 
-// verifyReads replaces each read that has a corrupt batch with an error. It may wait for the disk.
-func (f *fetch) verifyReads() {
-	var reads []*log.Read
-	for r := range f.unverifiedReads {
-		reads = append(reads, r)
-	}
-	failed := log.VerifyReads(reads...)
-	for p := f.session.first; p != nil && len(failed) > 0; p = p.next {
-		if err := failed[p.result.Read]; err != nil {
-			p.dropResult()
-			p.result = failedRead(err)
-		}
-	}
-}
-
-// unpackReads restores the producers' batches in a consumer's reads. Their sizes were estimates so far, so it applies the limits again.
-func (f *fetch) unpackReads() {
+func (f *fetch) finishReads(maxBytes int, minOneBatch bool, results ...*partition.ReadResult) {
 	pool := f.r.responsePool()
-	bytes, held, unpacked := 0, 0, false
-	for p := f.session.first; p != nil; p = p.next {
-		r := &p.result
-		if r.NeedsUnpack() {
-			n, err := r.Unpack(min(p.maxBytes, f.maxBytes-bytes), pool.recordAllowance()-held, bytes == 0)
-			if err != nil {
-				p.result = failedRead(err)
-			}
-			pool.charge(n) // so that concurrent fetches see it; the response is charged when it is queued
-			held += n
-			unpacked = true
-		}
-		if r.Read == nil || r.Read.Bytes == 0 {
-			continue
-		}
-		if unpacked && bytes > 0 && bytes+r.RecordBytes() > f.maxBytes {
-			r.Discard()
-		}
-		bytes += r.RecordBytes()
+	charge := func(bytes int) int {
+		pool.charge(bytes) // so that concurrent fetches see it; the response is charged when it is queued
+		return pool.recordAllowance()
 	}
-	pool.release(held)
+	limits := partition.ResponseLimits{MaxBytes: maxBytes, MinOneBatch: minOneBatch, MaxHeld: pool.recordAllowance(), Charge: charge}
+	pool.release(partition.Finish(limits, results...))
 }
 
 // bulkBytes is the response size from which sendfile is used for smaller spans too. Consumers that keep up usually get
@@ -198,9 +170,11 @@ type fetchBuilder struct {
 	f           *fetch
 	resp        kafkaproto.FetchResponse
 	encoder     kafkaproto.FetchEncoder // owns the memory of the encoded chunks
+	results     []*partition.ReadResult // memory for finishReads
 	reads       []*log.Read
 	withData    []*sessionPartition // the partitions with records in this response, in order
 	bytes       int
+	spareBytes  int          // what the partitions' reads have left of the request's limit
 	key         partitionKey // the topic of the last appended partition
 	releaseFunc func()       // release, bound once to avoid an allocation per response
 }
@@ -229,7 +203,7 @@ func (b *fetchBuilder) release() {
 	clear(b.withData)
 	*b = fetchBuilder{
 		resp: kafkaproto.FetchResponse{Topics: b.resp.Topics[:0]}, encoder: b.encoder,
-		reads: b.reads[:0], withData: b.withData[:0], releaseFunc: b.releaseFunc,
+		results: b.results[:0], reads: b.reads[:0], withData: b.withData[:0], releaseFunc: b.releaseFunc,
 	}
 	fetchBuilders.Put(b)
 }
@@ -240,7 +214,6 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	p.result = partition.ReadResult{}
 	if result.Read != nil {
 		b.reads = append(b.reads, result.Read)
-		b.f.lend(result.Read)
 	}
 	out := kafkaproto.NewFetchResponsePartition()
 	out.Partition = p.key.partition
@@ -257,7 +230,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	}
 	n := 0
 	if err == nil && result.Read != nil {
-		n, err = b.addRecords(&out, &result)
+		n, err = b.addRecords(p, &out, &result)
 	}
 	if err == nil && b.f.readCommitted || result.Aborted != nil {
 		out.AbortedTransactions = abortedTransactions(result.Aborted)
@@ -294,10 +267,10 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 // A follower reports when it has received all responses (kafkaproto.TagAllReceived), and openSession then returns the
 // loan. A consumer's next request is no such proof, because a malicious client could send it before reading the
 // response. So a file that was lent to a consumer is overwritten only once the kernel has dropped its pages.
-func (f *fetch) lend(read *log.Read) {
-	for i := range read.Spans {
+func (f *fetch) lend(read *log.Read, spans []env.Span) {
+	for _, span := range spans {
 		switch {
-		case !f.r.conn.sendsFile(read.Spans[i], f.r.bulk):
+		case !f.r.conn.sendsFile(span, f.r.bulk):
 		case f.session.follower:
 			f.session.loan.Lend(read)
 			return
@@ -339,14 +312,16 @@ func (b *fetchBuilder) append(key partitionKey, out kafkaproto.FetchResponsePart
 }
 
 // addRecords puts the records into out, in the format of the request's version.
-func (b *fetchBuilder) addRecords(out *kafkaproto.FetchResponsePartition, result *partition.ReadResult) (int, error) {
-	if b.f.version >= 4 || result.Read.Bytes == 0 {
-		out.Records = result.Read.Spans
-		return result.RecordBytes(), nil
+func (b *fetchBuilder) addRecords(p *sessionPartition, out *kafkaproto.FetchResponsePartition, result *partition.ReadResult) (n int, err error) {
+	if b.f.version < 4 {
+		out.RecordBytes, err = b.messageSet(p, result)
+		return len(out.RecordBytes), err
 	}
-	var err error
-	out.RecordBytes, err = downConvert(result.Read, b.f.version)
-	return len(out.RecordBytes), err
+	if out.Records, err = result.Read.Spans(); err != nil {
+		return 0, err
+	}
+	b.f.lend(result.Read, out.Records)
+	return result.RecordBytes(), nil
 }
 
 // errorCode returns err's code in the request's version.

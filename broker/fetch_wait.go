@@ -63,6 +63,7 @@ func (f *fetch) respondOrWait() {
 		f.r.conn.reserveInline() // the follower's position may advance the high watermark, and so complete Produce requests
 	}
 	enough := f.readAll()
+	f.cancelInlineForDisk()
 	if enough || f.maxWait <= 0 || f.reportOnly || f.full && f.session.first == nil {
 		f.finish(false)
 		return
@@ -81,6 +82,7 @@ func (f *fetch) respondOrWait() {
 	// This readAll registers the waiter with each partition before reading it. It also finds records that arrived after
 	// the first readAll, for which the waiter will not fire.
 	if f.readAll() {
+		f.cancelInlineForDisk()
 		f.finish(false)
 		return
 	}
@@ -88,6 +90,23 @@ func (f *fetch) respondOrWait() {
 		f.holdIfIdle()
 	}
 	f.releaseReads()
+}
+
+// waitsForDisk reports whether respond may wait for the disk.
+func (f *fetch) waitsForDisk() bool {
+	for p := f.session.first; p != nil; p = p.next {
+		if p.result.WaitsForDisk() {
+			return true
+		}
+	}
+	return false
+}
+
+// cancelInlineForDisk keeps the responses to producers from waiting behind the reads of a follower that lags.
+func (f *fetch) cancelInlineForDisk() {
+	if f.replica >= 0 && f.waitsForDisk() {
+		f.r.conn.cancelInline()
+	}
 }
 
 // holdIfIdle postpones the timer of a follower's fetch if only the waiter can announce anything that the follower needs.
@@ -133,7 +152,7 @@ func (f *fetch) readAgain() {
 	}
 	f.waiter.Arm()
 	if f.mayComplete() && f.readAll() {
-		for range f.unverifiedReads { // their verification may wait for the disk
+		if f.waitsForDisk() {
 			f.releaseReads()
 			go f.forceComplete()
 			return
@@ -257,19 +276,19 @@ func unknownTopic(key partitionKey) error {
 // read reads one partition into p.result.
 func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	if err := f.authorize(p.key); err != nil {
-		p.result = failedRead(err)
+		p.result = partition.FailedRead(err)
 		return
 	}
 	if p.part == nil || p.resolvedIn != f.image.LastIndex() { // the metadata has changed, so the topic may have been re-created
 		var err error
 		if p.part, err = f.s.findPartition(f.image, p.key); err != nil {
-			p.result = failedRead(err)
+			p.result = partition.FailedRead(err)
 			return
 		}
 		p.resolvedIn = f.image.LastIndex()
 	}
 	if f.replica < 0 && f.r.source != nil && f.r.source.Lacks(p.part.ID().Topic) {
-		p.result = failedRead(unknownTopic(p.key))
+		p.result = partition.FailedRead(unknownTopic(p.key))
 		return
 	}
 	if f.waiter != nil && p.waitedIn != f.session.waits && !p.hasOwnWaiter() {
@@ -279,7 +298,7 @@ func (f *fetch) read(p *sessionPartition, budget *fetchBudget) {
 	}
 	undelayed, err := skipsDelay(f, p)
 	if err != nil {
-		p.result = failedRead(err)
+		p.result = partition.FailedRead(err)
 		return
 	}
 	currentEpoch, lastEpoch := p.currentEpoch, p.lastEpoch
@@ -344,16 +363,6 @@ func (f *fetch) authorize(key partitionKey) error {
 		return kafkaproto.ErrTopicAuthorizationFailed
 	}
 	return nil
-}
-
-// failedRead returns the result for a partition that could not be read. As in Kafka, its list of aborted transactions
-// is empty rather than null.
-func failedRead(err error) partition.ReadResult {
-	return partition.ReadResult{
-		Aborted: []log.AbortedTxn{},
-		Err:     err, HighWatermark: kafkaproto.NoOffset, LastStable: kafkaproto.NoOffset, LogStart: kafkaproto.NoOffset,
-		TieredEnd: kafkaproto.NoOffset, LeaderID: -1, LeaderEpoch: kafkaproto.NoLeaderEpoch,
-	}
 }
 
 // releaseReads releases the results of readAll when they are not going to be sent.

@@ -185,9 +185,9 @@ func awaitMirror(r *request, p *partition.Partition, offset kafkaproto.Offset, r
 	switch ends, err := (partition.Mirror{P: p, Epoch: kafkaproto.NoLeaderEpoch}).Ends(); {
 	case offset < ends.Start:
 	case err != nil: // only the leader knows the source's end
-		*result = failedRead(err)
+		*result = partition.FailedRead(err)
 	case !r.source.EndsBefore(p.ID(), offset):
-		*result = failedRead(nil)
+		*result = partition.FailedRead(nil)
 		result.Read = &log.Read{Next: offset}
 	}
 }

@@ -189,7 +189,7 @@ func (s *shard) readFrom(r *replayer, at kafkaproto.Offset) (kafkaproto.Offset, 
 		return at, err
 	}
 	defer read.Release()
-	if r.buf, err = read.AppendVerified(r.buf[:0]); err != nil {
+	if r.buf, err = read.Append(r.buf[:0]); err != nil {
 		return at, err
 	}
 	if err := r.replay(r.buf, at); err != nil {

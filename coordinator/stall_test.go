@@ -20,7 +20,9 @@ func TestLooseRecordsAreSplitAcrossAppends(t *testing.T) {
 		n.must(err)
 		defer read.Release()
 		batches := 0
-		for _, span := range read.Spans {
+		spans, err := read.Spans()
+		n.must(err)
+		for _, span := range spans {
 			data := make([]byte, span.Len)
 			_, err := span.File.ReadAt(data, span.Pos)
 			n.must(err)

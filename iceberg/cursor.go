@@ -180,7 +180,7 @@ func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, tur
 		}
 		next := res.Read.Next
 		res.Read.Background()
-		batches, err := res.Read.AppendVerified(buffers.batches[:0])
+		batches, err := res.Read.Append(buffers.batches[:0])
 		res.Read.Release() // the sink may block for long, and the read pins memory that appends need
 		if err != nil {
 			return err

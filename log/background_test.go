@@ -214,7 +214,7 @@ func TestBackgroundReadsYieldButKeepUpWithProducers(t *testing.T) {
 			var got []byte
 			for range 20 {
 				began := time.Now()
-				if got, err = read.AppendVerified(got[:0]); err != nil || !bytes.Equal(got, want) {
+				if got, err = read.Append(got[:0]); err != nil || !bytes.Equal(got, want) {
 					t.Fatalf("read %d of %d bytes: %v", len(got), len(want), err)
 				}
 				rate = int64(len(got)) / time.Since(began).Milliseconds()
@@ -239,7 +239,7 @@ func TestBackgroundReadsReportCorruption(t *testing.T) {
 		must(t, err)
 		defer read.Release()
 		read.Background()
-		ReportSpan(read.Spans[0], errors.New("wrong checksum"))
+		ReportSpan(read.spans[0], errors.New("wrong checksum"))
 		if read.files[0].suspectUntil.Load() == 0 {
 			t.Error("the report was dropped")
 		}

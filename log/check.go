@@ -6,12 +6,11 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
-	"github.com/streambus/streambus/log/internal/format"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
-// CheckAt reads about maxBytes of the log from an offset on, and verifies the framing and the CRCs of the batches. It
-// records corruption as a hole, in memory only, and returns it as a *CorruptionError. From then on reads fail there,
+// CheckAt reads about maxBytes of the log from an offset on, and verifies the batches. It
+// records corruption as a hole, and returns it as a *CorruptionError. From then on reads fail there,
 // and FirstHole returns the hole. Other errors are no evidence about the records: an I/O error becomes a hole only if
 // it persists.
 func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
@@ -82,41 +81,28 @@ func (x logEntry) check() error {
 	return err
 }
 
-// verify reads and checks the batches one by one. With an error, it returns the part from the first invalid batch on.
-// Unlike other reads, it does not report failures to the readChecker, which is one of its callers.
+// verify verifies the entry's batches. With an error, it returns the part that is not proven. Unlike other reads, it does not report
+// failures to the readChecker, which is one of its callers.
 func (x logEntry) verify() (lost stored.Hole, err error) {
 	lost = stored.Hole{First: x.Base, Last: x.Last, File: x.File, Pos: int64(x.Pos), Entry: x.Entry}
+	epochs, err := x.l.verifierEpochs()
+	if err != nil {
+		return lost, kafkaproto.ErrKafkaStorageError.With("state of log %s: %s", x.l.id, err.Error()) // not wrapped: it says nothing about the records
+	}
 	f, err := x.l.e.files.acquireEntry(&x.Entry)
 	if err != nil {
 		return lost, asStorageError(err)
 	}
 	defer x.l.e.files.release(f)
-	lost.Kind = f.kind
-	b := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
-	whole, next := lost, x.Base
-	for end := int64(x.Pos) + int64(x.Length); lost.Pos < end; lost.Pos += int64(len(b)) {
-		b = b[:kafkaproto.BatchHeaderLen]
-		if err = diskio.ReadFull(f.handle, b, lost.Pos); err == nil && !isPlausibleHeader(&x.Entry, b, lost.Pos) {
-			err = format.ErrFrameShape
-		}
-		if err == nil {
-			size := int(batchSize(b))
-			b = slices.Grow(b, size-len(b))[:size]
-			err = diskio.ReadFull(f.handle, b[kafkaproto.BatchHeaderLen:], lost.Pos+kafkaproto.BatchHeaderLen)
-		}
-		if err == nil {
-			err = b.CheckCRC()
-		}
-		if err != nil {
-			return lost, entryError(f, &x.Entry, lost.Pos, err)
-		}
-		if !hasOffsetsIn(b, next, x.Last+1) { // an earlier batch may be the wrong one
-			return whole, entryError(f, &x.Entry, lost.Pos, errBatchOffsets)
-		}
-		next = b.NextOffset()
-		lost.First = min(next, x.Last)
+	whole := x.l.e.rangeOf(f, &x.Entry, epochs)
+	result := verifyStored(&whole)
+	if result.cause == nil {
+		return stored.Hole{}, nil
 	}
-	return stored.Hole{}, nil
+	lost.Kind = f.kind
+	lost.First = min(result.next, x.Last)
+	lost.Pos = result.end
+	return lost, entryError(f, &x.Entry, lost.Pos, result.cause)
 }
 
 // isOutdated reports whether the log is known to have no records in the entry any more.
@@ -185,6 +171,7 @@ func (x logEntry) dropHole() bool {
 	i := slices.IndexFunc(holes, func(h stored.Hole) bool { return h.Entry == x.Entry })
 	if i >= 0 {
 		x.l.mutableRare().holes = slices.Concat(holes[:i], holes[i+1:])
+		x.l.e.files.checker.holesChanged()
 	}
 	return i >= 0
 }

@@ -172,7 +172,9 @@ func (j *job) verified(f *windowFrame, h *format.FrameHeader) (payload []byte, e
 		return payload, err
 	}
 	var proven bool
-	*h, payload, proven = source.provenPayload(&f.Entry)
+	if l := j.e.lookup(f.task.Log); l != nil {
+		*h, payload, proven = l.provenPayload(source, &f.Entry)
+	}
 	if !proven {
 		return nil, err
 	}

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/catalog"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
@@ -104,20 +103,14 @@ func (s *sealer) setCorrupt(id uint32, corrupt bool) error {
 }
 
 // provenPayload reads the batches of an entry whose frame is corrupt, and returns them with a substitute for its header. It fails unless the
-// index and the batches' own CRCs prove every byte: the offsets must be consecutive, and all batches must have the entry's leader epoch.
-func (f *file) provenPayload(e *stored.Entry) (h format.FrameHeader, payload []byte, ok bool) {
+// verifier proves every byte of them.
+func (l *Log) provenPayload(f *file, e *stored.Entry) (h format.FrameHeader, payload []byte, ok bool) {
 	payload = make([]byte, e.Length)
-	if diskio.ReadFull(f.handle, payload, int64(e.Pos)) != nil {
+	epochs, err := l.verifierEpochs()
+	if err != nil || diskio.ReadFull(f.handle, payload, int64(e.Pos)) != nil {
 		return h, nil, false
 	}
-	next := e.Base
-	for rest := payload; len(rest) > 0; {
-		b, tail, err := kafkaproto.NextBatch(rest)
-		if err != nil || b.Magic() != 2 || b.CheckCRC() != nil || b.BaseOffset() != next || int32(b.PartitionLeaderEpoch()) != e.Epoch {
-			return h, nil, false
-		}
-		next = b.NextOffset()
-		rest = tail
-	}
-	return format.FrameHeader{MaxTime: e.MaxTime}, payload, next == e.Last+1
+	whole := l.e.rangeOf(f, e, epochs)
+	result, _ := verifyCopy(&whole, payload)
+	return format.FrameHeader{MaxTime: e.MaxTime}, payload, result.cause == nil
 }

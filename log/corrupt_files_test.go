@@ -220,14 +220,11 @@ func TestScrubberHasCorruptSortedFilesReplaced(t *testing.T) {
 		}
 		err := e.Compact()
 		must(t, e.unlink.run())
-		unprovable := d.name == "frame header" && errors.Is(err, ErrCorrupt) // the frame has a gap, or several leader epochs
-		if got := e.FileFaults().Corrupt; (len(got) > 0) != unprovable {
+		if got := e.FileFaults().Corrupt; len(got) > 0 || err != nil {
 			t.Fatalf("%s: after the copy (%v), the corrupt files are %v", what, err, got)
 		}
 		closeEngine(t, e)
-		if !unprovable {
-			inOrder(t, what, w)
-		}
+		inOrder(t, what, w)
 		e = w.crashed(true).open(manual)
 		served, _ := servedBatches(t, e)
 		mustEqual(t, what, served, want)
@@ -273,7 +270,7 @@ func TestScrubberHasCorruptWALFilesReplaced(t *testing.T) {
 	})
 }
 
-// The index cannot vouch for a batch whose leader epoch has changed, so the file stays until its records are deleted.
+// A batch whose leader epoch has changed must not be copied, so the file stays until its records are deleted.
 func TestFileThatCannotBeCopiedIsReportedUntilItsRecordsAreGone(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
@@ -281,15 +278,16 @@ func TestFileThatCannotBeCopiedIsReportedUntilItsRecordsAreGone(t *testing.T) {
 		const leaderEpoch = 15
 		flipBit(f.w, f.path, 8*(int64(f.entry(f.removed, 0).Pos)+leaderEpoch))
 		scrubbed(t, f.w, f.e)
-		if err := f.e.Compact(); !errors.Is(err, ErrCorrupt) || len(f.e.FileFaults().Corrupt) != 1 {
-			t.Fatalf("the copy has returned %v, and the faults are %+v", err, f.e.FileFaults())
+		mustRewrite(t, f.e)
+		if _, err := f.w.mem.Size(f.path); err != nil || len(f.removed.Holes()) != 1 {
+			t.Fatalf("the log has the holes %v, and its file: %v", f.removed.Holes(), err)
 		}
 		must(t, f.removed.AdvanceStart(1))
 		must(t, f.e.sealActive())
 		f.w.advance(unreadableRetryDelay + time.Minute)
 		mustRewrite(t, f.e)
-		if d := f.e.FileFaults(); len(d.Corrupt) > 0 {
-			t.Errorf("%+v", d)
+		if d := f.e.FileFaults(); len(d.Corrupt) > 0 || len(f.removed.Holes()) > 0 {
+			t.Errorf("%+v, and the holes %v", d, f.removed.Holes())
 		}
 	})
 }

@@ -161,7 +161,7 @@ func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
 // placesOf returns the spans of a read, with adjacent ones merged.
 func placesOf(r *Read) []env.Span {
 	var out []env.Span
-	for _, s := range r.Spans {
+	for _, s := range r.spans {
 		if n := len(out); n > 0 && out[n-1].File == s.File && out[n-1].Pos+int64(out[n-1].Len) == s.Pos {
 			out[n-1].Len += s.Len
 		} else {

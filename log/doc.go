@@ -64,6 +64,7 @@
 //	positions    reports how far a log is written, in the file and flushed. A position (format.Position) is a byte in the WAL.
 //	recover      is the startup as a whole; replay* is the part that applies unsealed files.
 //	repair*      corrects transaction state that contradicts the records.
+//	read_verify* verifies what a reader gets; read_verifier has the rules, which check uses too.
 //	check        checks a range of a running log; scrub checks all files in the background; verify* checks a stopped directory.
 //	index_parity lets internal/index restore corrupt tables; index_rebuild and replay* replace the whole index.
 //	read_errors  turns persistently failing reads into holes.
@@ -73,7 +74,7 @@
 //	API             engine, log, admin, types, errors, tune
 //	Directory       directory*, moves (replicas between directories), disk (free space and the reserve)
 //	Writing         append, space_throttle, wal_*, publish (applies written frames), positions, truncate*, sync_meter
-//	Reading         read*, batches (verified copies), recent (from memory), find* (by timestamp), walk (the batches of an entry)
+//	Reading         read* (read_bytes has the only ways to the bytes), batches, recent (from memory), find* (by timestamp), walk (the batches of an entry)
 //	Log state       checkpoint, transactions, repair*
 //	Files           control (record bodies), position, file_table, file_list, recycle*, wal_zeroer, written (bytes by cause)
 //	Index           memory_index (unsealed files), seal* (from memory to internal/index), index_parity

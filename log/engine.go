@@ -190,6 +190,7 @@ func OpenContext(ctx context.Context, o Options) (*Engine, error) {
 		return nil, fmt.Errorf("open the log directory %s: %w", e.dir, err)
 	}
 	e.markAcceptedHoles()
+	e.restoreFoundHoles()
 	e.disk.check()
 	e.start()
 	e.unlink.removeEmptyFiles()
@@ -234,6 +235,7 @@ func (e *Engine) Close() error {
 	e.wg.Wait()
 	err := e.seal.err()
 	e.unlink.close()
+	e.files.checker.updateNote()
 	e.closeLogs()
 	e.sync.releaseFiles()
 	e.files.closeAll()

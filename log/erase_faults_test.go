@@ -132,7 +132,7 @@ func TestReadChecksEachEntryOfAPinnedFile(t *testing.T) {
 		if err := c.gather(); errors.Is(err, diskio.ErrUnlinked) {
 			return
 		}
-		if _, err := out.AppendVerified(nil); err != nil {
+		if _, err := out.Append(nil); err != nil {
 			t.Errorf("the read succeeded with %d bytes, which are invalid: %v", out.Bytes, err)
 		}
 	})

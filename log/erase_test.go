@@ -505,7 +505,7 @@ func TestReadsDuringErasureAreIntact(t *testing.T) {
 			for from := l.Ends().Start; from < batches; from = l.Ends().Start {
 				read, err := l.Read(ReadRequest{From: from, UpTo: batches, MaxBytes: 1000})
 				if err == nil {
-					_, err = read.AppendVerified(nil)
+					_, err = read.Append(nil)
 					read.Release()
 				}
 				if err != nil && !errors.Is(err, kafkaproto.ErrOffsetOutOfRange) {

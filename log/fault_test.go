@@ -283,7 +283,7 @@ func noticed(t *testing.T, w *world, want []kafkaproto.Batch) string {
 			if err != nil {
 				return "read"
 			}
-			for _, s := range r.Spans {
+			for _, s := range r.spans {
 				buf := make([]byte, s.Len)
 				_ = diskio.ReadFull(s.File, buf, s.Pos)
 				b, _, err := kafkaproto.NextBatch(buf)

@@ -11,7 +11,7 @@ import (
 )
 
 // FindTimestamp returns the first record below upTo whose timestamp is ts or later. It is exact inside compressed batches, too. It
-// searches sections, then runs, then entries, then batches by their largest timestamps, and reads only the batch that it finds.
+// searches sections, then runs, then entries, then batches by their largest timestamps, and decodes only the batch that it finds.
 func (l *Log) FindTimestamp(ts kafkaproto.Timestamp, upTo kafkaproto.Offset) (TimestampOffset, bool, error) {
 	s := timeSearch{min: int64(ts), upTo: upTo}
 	return s.run(l)
@@ -139,33 +139,20 @@ func (s *timeSearch) candidates(l *Log, min int64, fn func(e *stored.Entry) (boo
 
 // inEntry looks for the record in the batches of one entry.
 func (s *timeSearch) inEntry(l *Log, e *stored.Entry) (found TimestampOffset, ok bool, err error) {
-	type location struct {
-		pos  int64
-		size int
-	}
-	var locations []location
-	err = l.e.walk(e, func(b kafkaproto.Batch, pos int64) (bool, error) {
-		if b.BaseOffset() >= s.end {
+	err = l.walkVerified(e, func(header kafkaproto.Batch, pos int64) (bool, error) {
+		if header.BaseOffset() >= s.end {
 			return false, nil
 		}
-		if b.LastOffset() >= s.from && int64(b.MaxTimestamp()) >= s.min {
-			locations = append(locations, location{pos, 12 + int(b.Length())})
+		if header.LastOffset() < s.from || int64(header.MaxTimestamp()) < s.min {
+			return true, nil
 		}
-		return true, nil
+		b, err := l.e.readBatch(e, pos, int(batchSize(header)))
+		if err == nil {
+			found, ok, err = s.inBatch(b)
+		}
+		return !ok, err
 	})
-	if err != nil {
-		return found, false, err
-	}
-	for _, p := range locations {
-		b, err := l.e.readBatch(e, p.pos, p.size)
-		if err != nil {
-			return found, false, err
-		}
-		if found, ok, err = s.inBatch(b); err != nil || ok {
-			return found, ok, err
-		}
-	}
-	return found, false, nil
+	return found, ok, err
 }
 
 func (s *timeSearch) inBatch(b kafkaproto.Batch) (found TimestampOffset, ok bool, err error) {
@@ -250,7 +237,7 @@ func (s *timeSearch) largestOfWholeRuns(l *Log) (int64, error) {
 // largestIn returns the largest timestamp in an entry that is only partly below upTo. It uses only batches that are wholly below.
 func (s *timeSearch) largestIn(l *Log, e *stored.Entry) (int64, error) {
 	best := int64(-1)
-	err := l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
+	err := l.walkVerified(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		if b.LastOffset() >= s.from && b.LastOffset() < s.end {
 			best = max(best, int64(b.MaxTimestamp()))
 		}

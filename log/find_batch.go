@@ -53,7 +53,7 @@ func (q BatchSearch) First(l *Log) (found TimestampOffset, ok bool, err error) {
 }
 
 func (q BatchSearch) inEntry(l *Log, e *stored.Entry) (found TimestampOffset, ok bool, err error) {
-	err = l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
+	err = l.walkVerified(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		found, ok = q.Test(b)
 		return !ok, nil
 	})

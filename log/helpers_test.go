@@ -273,7 +273,7 @@ func batchesOf(t testing.TB, r *Read) []kafkaproto.Batch {
 	t.Helper()
 	var out []kafkaproto.Batch
 	total := 0
-	for _, s := range r.Spans {
+	for _, s := range r.spans {
 		buf := make([]byte, s.Len)
 		if err := diskio.ReadFull(s.File, buf, s.Pos); err != nil {
 			t.Fatal(err)

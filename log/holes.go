@@ -46,6 +46,7 @@ func (l *Log) truncateHoles(to offset) {
 	}
 	if len(l.rare().holes) > 0 {
 		l.mutableRare().holes = kept
+		l.e.files.checker.holesChanged()
 	}
 }
 
@@ -53,6 +54,7 @@ func (l *Log) truncateHoles(to offset) {
 func (l *Log) addHole(h stored.Hole) {
 	r := l.mutableRare()
 	r.holes = append(slices.Clone(r.holes), h)
+	l.e.files.checker.holesChanged()
 }
 
 // CorruptLogs returns the logs that an error of Open reports as corrupt (ErrCorrupt). all is set if the error does not

@@ -52,7 +52,7 @@ func (c *collector) addLinked(e *stored.Entry) error {
 			p.corruption = corruptionChanged
 		}
 		if p.corruption != corruptionNone {
-			if c.full = true; len(c.out.Spans) > 0 {
+			if c.full = true; len(c.out.spans) > 0 {
 				return nil
 			}
 			return c.l.e.linked.corruptionError(&p)
@@ -62,6 +62,17 @@ func (c *collector) addLinked(e *stored.Entry) error {
 		}
 	}
 	return nil
+}
+
+// prefixChecksumOf returns the checksum of the chunk that contains a range of a file. It has none before the file's first check.
+func (k *linkedFiles) prefixChecksumOf(id uint32, begin, end int64) (sum prefixChecksum, found bool, err error) {
+	chunks, err := k.chunks(id)
+	if err != nil {
+		return sum, false, err
+	}
+	p := &chunks[max(sort.Search(len(chunks), func(i int) bool { return int64(chunks[i].Pos) > begin })-1, 0)]
+	sum = prefixChecksum{begin: int64(p.Pos), end: int64(p.Pos) + int64(p.Length), want: p.crc}
+	return sum, p.checked && end <= sum.end, nil
 }
 
 // inLinked is inEntry for a linked file.

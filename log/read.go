@@ -2,14 +2,12 @@ package log
 
 import (
 	"errors"
-	"io"
-	"slices"
 	"sync"
 
-	"github.com/streambus/streambus/internal/disk/pagecache"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -60,8 +58,8 @@ func (l *Log) Read(r ReadRequest) (*Read, error) {
 }
 
 func (l *Log) read(r *ReadRequest) (*Read, error) {
-	out := &Read{Next: r.From}
-	out.Spans, out.files = out.span[:0], out.file[:0]
+	out := &Read{Next: r.From, forFollower: r.Follower}
+	out.spans, out.files = out.span[:0], out.file[:0]
 	c := collectors.Get().(*collector)
 	defer c.free()
 	if err := l.beginRead(r, c); err != nil {
@@ -84,63 +82,6 @@ func (l *Log) read(r *ReadRequest) (*Read, error) {
 	return out, nil
 }
 
-// AppendVerified is Append for readers that store or interpret the batches. It fails with ErrCorrupt if one is malformed or has a wrong
-// CRC, and reports that to the engine.
-func (r *Read) AppendVerified(dst []byte) ([]byte, error) {
-	all, err := r.Append(dst)
-	if err != nil {
-		return dst, err
-	}
-	for rest := all[len(dst):]; len(rest) > 0; {
-		b, tail, err := kafkaproto.NextBatch(rest)
-		if err == nil {
-			err = b.CheckCRC()
-		}
-		if err != nil {
-			return dst, r.corruptAt(len(all)-len(dst)-len(rest), err)
-		}
-		rest = tail
-	}
-	return all, nil
-}
-
-// corruptAt reports the span that contains the nth byte of the read as corrupt, and returns the error.
-func (r *Read) corruptAt(n int, cause error) error {
-	i := 0
-	for ; n >= r.Spans[i].Len; i++ {
-		n -= r.Spans[i].Len
-	}
-	s := r.Spans[i]
-	ReportSpan(s, cause)
-	return &CorruptionError{File: s.File.Name(), Position: s.Pos + int64(n), Detail: cause.Error()}
-}
-
-// Append appends the bytes of the spans to dst, without verifying them.
-func (r *Read) Append(dst []byte) ([]byte, error) {
-	pagecache.Load(r.Spans...)
-	dst = slices.Grow(dst, r.Bytes)
-	n, err := r.ReadAt(dst[len(dst):][:r.Bytes], 0)
-	return dst[:len(dst)+n], err
-}
-
-// ReadAt implements io.ReaderAt for the spans as one sequence of bytes. It does not verify them.
-func (r *Read) ReadAt(p []byte, off int64) (n int, err error) {
-	for spans := r.Spans; n < len(p); spans = spans[1:] {
-		if len(spans) == 0 {
-			return n, io.EOF
-		}
-		s := &spans[0]
-		if size := min(s.Len-int(off), len(p)-n); size > 0 {
-			if _, err := s.File.ReadAt(p[n:][:size], s.Pos+off); err != nil {
-				return n, err
-			}
-			n += size
-		}
-		off = max(off-int64(s.Len), 0)
-	}
-	return n, nil
-}
-
 // Release releases the files of the spans.
 func (r *Read) Release() {
 	for _, f := range r.files {
@@ -150,8 +91,8 @@ func (r *Read) Release() {
 	if r.release != nil {
 		r.release()
 	}
-	r.files, r.Spans, r.file, r.span, r.release = nil, nil, [1]*file{}, [1]env.Span{}, nil
-	r.unverified = nil
+	r.files, r.spans, r.file, r.span, r.release = nil, nil, [1]*file{}, [1]env.Span{}, nil
+	r.freeDiskSpans()
 }
 
 // collector collects the spans of one read.
@@ -165,6 +106,7 @@ type collector struct {
 	truncations    uint32
 	changes        uint32
 	holes          []stored.Hole
+	epochs         leaderepoch.Table
 	ahead          *lookAhead
 	remainingBytes int
 	last           stored.Entry // the entry of the last span
@@ -188,7 +130,7 @@ func (c *collector) free() {
 	collectors.Put(c)
 }
 
-func (l *Log) beginRead(r *ReadRequest, c *collector) error {
+func (l *Log) beginRead(r *ReadRequest, c *collector) (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
@@ -212,7 +154,33 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	if c.mayBePacked && r.PackedMaxBytes > 0 {
 		c.remainingBytes = r.PackedMaxBytes
 	}
-	return nil
+	if r.From < c.upTo {
+		c.epochs, err = l.storedEpochs()
+	}
+	return err
+}
+
+// verifierEpochs is storedEpochs for a caller without the lock.
+func (l *Log) verifierEpochs() (leaderepoch.Table, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.storedEpochs()
+}
+
+// storedEpochs returns the leader epochs for the verifier. Unlike after load, the engine survives an error. The lock is held.
+func (l *Log) storedEpochs() (leaderepoch.Table, error) {
+	switch {
+	case l.state != nil:
+	case l.dead:
+		return nil, l.usable()
+	default:
+		s, err := l.e.index.State(l.id)
+		if err != nil {
+			return nil, l.e.handleIndexError(err)
+		}
+		l.state = s
+	}
+	return l.state.Epochs, nil
 }
 
 func (c *collector) gather() error {
@@ -272,31 +240,38 @@ func (c *collector) addEntry(e *stored.Entry, pos int64) error {
 	end := int64(e.Pos) + int64(e.Length)
 	whole := e.Base >= c.out.Next || pos > int64(e.Pos)
 	if whole && e.Last < c.upTo && end-pos <= int64(c.remainingBytes) {
-		return c.add(e, pos, end, e.Last+1)
+		return c.add(e, pos, end, e.Base, e.Last+1)
 	}
 	return c.addPart(e, pos, whole)
 }
 
 // addPart is addEntry for a read that needs only a part of the entry, and so has to find batch boundaries.
 func (c *collector) addPart(e *stored.Entry, pos int64, started bool) error {
-	p := part{c: c, begin: pos, end: pos, next: -1, started: started}
+	p := part{c: c, begin: pos, end: pos, from: e.Base, next: -1, started: started}
 	if at := (filePos{e.File, pos}); at != c.followingAt || !p.addKnown() {
 		if err := p.walk(e); err != nil {
 			return err
 		}
 	}
-	if p.end == p.begin {
+	switch {
+	case p.end > p.begin:
+		return c.add(e, p.begin, p.end, p.from, p.next)
+	case p.tooLarge:
 		return nil
 	}
-	return c.add(e, p.begin, p.end, p.next)
+	// The entry should have requested offsets. Readers take their absence for compaction, and would skip them if a header is corrupt.
+	_, err := c.l.e.verifiedEnd(e, pos, c.epochs, c.isTailing())
+	return err
 }
 
 // part is the range of bytes that a read takes from an entry.
 type part struct {
 	c          *collector
 	begin, end int64
+	from       offset // the end of the last skipped batch, or else the entry's base offset
 	next       offset
 	started    bool // a batch at or above From was found, so no further one is skipped
+	tooLarge   bool // the next batch is requested, but does not fit
 }
 
 // want decides whether to take the batch at p.end. It reports whether the next batch should be considered too.
@@ -305,11 +280,13 @@ func (p *part) want(last offset, size int64) bool {
 	if !p.started && last < c.out.Next {
 		p.begin += size
 		p.end = p.begin
+		p.from = last + 1
 		return true
 	}
 	p.started = true
 	if last >= c.upTo || p.end+size-p.begin > int64(c.remainingBytes) && !(c.r.MinOneBatch && c.out.Bytes == 0 && p.end == p.begin) {
 		c.full = true
+		p.tooLarge = last < c.upTo
 		return false
 	}
 	p.end, p.next = p.end+size, last+1
@@ -375,7 +352,8 @@ func (c *collector) noteFollowing(w *walker, pos int64) {
 	}
 }
 
-func (c *collector) add(e *stored.Entry, begin, end int64, next offset) error {
+// add adds the batches in [begin, end) of an entry, which should have offsets in [from, next).
+func (c *collector) add(e *stored.Entry, begin, end int64, from, next offset) error {
 	f, err := c.pin(e)
 	if f == nil {
 		c.full = true
@@ -390,19 +368,21 @@ func (c *collector) add(e *stored.Entry, begin, end int64, next offset) error {
 	if err := source.probe(begin, n); err != nil {
 		return err
 	}
-	if len(c.out.Spans) == 0 {
-		c.out.base = e.Base
-	}
-	c.out.Spans = append(c.out.Spans, env.Span{File: source, Pos: begin, Len: n})
-	if c.needsVerification(source, begin) {
+	c.out.spans = append(c.out.spans, env.Span{File: source, Pos: begin, Len: n})
+	if f.mayBeFromDisk(begin, c.isTailing()) {
+		s := diskSpan{c.l.e.rangeOf(f, e, c.epochs), c.out, source, c.out.Bytes}
+		s.begin = begin
+		s.end = end
+		s.from = from
+		s.upTo = min(next, s.upTo)
 		c.out.log = c.l
-		c.out.unverified = append(c.out.unverified, unverifiedSpan{c.out, source, begin, end, e.Base, min(next, e.Last+1)})
+		c.out.addDiskSpan(s)
 	}
 	c.out.Bytes += n
 	c.out.Next = next
 	c.remainingBytes -= n
 	c.last, c.lastEnd = *e, end
-	c.out.Limited = len(c.out.Spans) >= c.r.spanLimit() && next < c.upTo
+	c.out.Limited = len(c.out.spans) >= c.r.spanLimit() && next < c.upTo
 	c.full = c.full || c.remainingBytes <= 0 || c.out.Limited
 	return nil
 }
@@ -424,7 +404,7 @@ func (c *collector) addBefore(h *stored.Hole, e *stored.Entry) (err error) {
 		intact.Last = h.First - 1
 		intact.Length = min(e.Length, uint32(h.Pos)-e.Pos)
 		err = c.addEntry(&intact, int64(e.Pos))
-	} else if len(c.out.Spans) == 0 {
+	} else if len(c.out.spans) == 0 {
 		err = holeError(c.l.id, h)
 	}
 	c.full = true
@@ -434,7 +414,7 @@ func (c *collector) addBefore(h *stored.Hole, e *stored.Entry) (err error) {
 // checkHoles fails if the first requested offset is in a hole.
 func (c *collector) checkHoles(from offset) error {
 	for _, h := range c.holes {
-		if from >= h.First && from <= h.Last && len(c.out.Spans) == 0 {
+		if from >= h.First && from <= h.Last && len(c.out.spans) == 0 {
 			return holeError(c.l.id, &h)
 		}
 	}
@@ -444,7 +424,7 @@ func (c *collector) checkHoles(from offset) error {
 // remember stores in the cursor where the read ended.
 func (c *collector) remember() {
 	cursor := c.r.Cursor
-	if cursor == nil || len(c.out.Spans) == 0 {
+	if cursor == nil || len(c.out.spans) == 0 {
 		return
 	}
 	if c.out.Next >= c.bound {

@@ -45,18 +45,18 @@ func (f *file) loadHeaders(e *stored.Entry, pos, n int64) {
 }
 
 // Background marks the read as bulk work that no client waits for, such as an upload. ReadAt of its spans, and so Append
-// and AppendVerified, then proceed in pieces and may pause, so that they do not delay producers. They remain faster than
+// and Copy, then proceed in pieces and may pause, so that they do not delay producers. They remain faster than
 // the producers if the disk allows that.
 func (r *Read) Background() {
 	var next env.Span
 	var end int64
-	for i, span := range slices.Backward(r.Spans) {
+	for i, span := range slices.Backward(r.spans) {
 		if !pagecache.Joins(span, next) {
 			end = span.Pos + int64(span.Len)
 		}
 		next = span
 		if s, ok := span.File.(*spanFile); ok {
-			r.Spans[i].File = backgroundSpan{s, s, end}
+			r.spans[i].File = backgroundSpan{s, s, end}
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestColdReadsLoadOnlyTheirOwnBytes(t *testing.T) {
 			if background {
 				r.Background()
 			}
-			_, err = r.AppendVerified(nil)
+			_, err = r.Append(nil)
 			must(t, err)
 			cached := 0
 			for pos := int64(0); pos < 6_000_000; pos += env.BlockSize {
@@ -38,7 +38,7 @@ func TestColdReadsLoadOnlyTheirOwnBytes(t *testing.T) {
 					cached += env.BlockSize
 				}
 			}
-			if cached < r.Bytes || cached > r.Bytes+sortedFrameBytes+2*os.Getpagesize()*len(r.Spans) {
+			if cached < r.Bytes || cached > r.Bytes+sortedFrameBytes+2*os.Getpagesize()*len(r.spans) {
 				t.Errorf("batches of %d bytes, background %t: a read of %d bytes loaded %d", batchBytes, background, r.Bytes, cached)
 			}
 			r.Release()
@@ -58,9 +58,9 @@ func TestALentFileIsRecycledOnlyIfNoSocketHasItsPages(t *testing.T) {
 		sockets, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		must(t, err)
 		want, path := readEverything(t, r), r.files[0].path
-		fd, _ := r.Spans[0].File.Fd()
+		fd, _ := r.spans[0].File.Fd()
 		r.Lend()
-		_, err = unix.Sendfile(sockets[0], int(fd), &r.Spans[0].Pos, r.Bytes)
+		_, err = unix.Sendfile(sockets[0], int(fd), &r.spans[0].Pos, r.Bytes)
 		must(t, err)
 		must(t, unix.Close(sockets[0]))
 		r.Release()

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/system/env"
@@ -108,6 +109,8 @@ func (r *failedRange) overlaps(e *stored.Entry) bool {
 type readChecker struct {
 	e    *Engine
 	wake chan struct{}
+	// staleNote is set while noteFoundHoles may differ from the logs' holes.
+	staleNote atomic.Bool
 
 	mu      sync.Mutex // no other lock is taken while it is held
 	ranges  map[uint32]failedRange
@@ -189,6 +192,24 @@ func (c *readChecker) step() {
 		if err := c.checkRange(id, r); err != nil && c.e.usable() == nil {
 			c.e.reportRetriable("find the records in "+r.path, err)
 		}
+	}
+	c.updateNote()
+}
+
+// holesChanged schedules an update of the note that keeps holes across a restart (holes_found.go).
+func (c *readChecker) holesChanged() {
+	c.staleNote.Store(true)
+	c.signal()
+}
+
+// updateNote is called by the readChecker's goroutine, and once after it has ended.
+func (c *readChecker) updateNote() {
+	if !c.staleNote.Swap(false) || c.e.Failed() != nil {
+		return
+	}
+	if err := c.e.noteFoundHoles(); err != nil {
+		c.e.reportRetriable("record the corrupt offsets", err)
+		c.staleNote.Store(true) // the next verification of a failing entry retries
 	}
 }
 

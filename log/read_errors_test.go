@@ -105,7 +105,7 @@ func (d *failingDisk) fail(err error, reads int64) {
 	r, readErr := d.victim.Read(ReadRequest{From: 4, UpTo: 5, MaxBytes: 1 << 20})
 	must(d.t, readErr)
 	defer r.Release()
-	s := r.Spans[0]
+	s := r.spans[0]
 	f := &sectorFault{path: s.File.(*spanFile).owner.path, begin: s.Pos + 30, end: s.Pos + 200, err: err}
 	if err == io.EOF {
 		f.end = 1 << 40
@@ -282,7 +282,7 @@ func TestRepairDoesNotReadTheBadFrame(t *testing.T) {
 	})
 }
 
-func TestAppendVerifiedReportsAWrongCRC(t *testing.T) {
+func TestAppendReportsAWrongCRC(t *testing.T) {
 	t.Parallel()
 	testwait.Bubble(t, func(t *testing.T) {
 		d := newFailingDisk(t)
@@ -290,7 +290,7 @@ func TestAppendVerifiedReportsAWrongCRC(t *testing.T) {
 		r, err := d.victim.Read(ReadRequest{UpTo: 9, MaxBytes: 1 << 20})
 		must(t, err)
 		defer r.Release()
-		if got, err := r.AppendVerified([]byte("kept")); !errors.Is(err, ErrCorrupt) || string(got) != "kept" {
+		if got, err := r.Append([]byte("kept")); !errors.Is(err, ErrCorrupt) || string(got) != "kept" {
 			t.Fatalf("%d bytes, %v", len(got), err)
 		}
 		d.pass()

@@ -44,7 +44,7 @@ func (c *collector) mayPin(n int) bool {
 	switch {
 	case limit <= 0 || n <= limit/2:
 		return true
-	case len(c.out.Spans) > 0:
+	case len(c.out.spans) > 0:
 		return false
 	case c.r.Deferrable:
 		return c.r.MinOneBatch && n <= limit

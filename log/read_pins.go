@@ -7,9 +7,10 @@ import (
 	"sync"
 
 	"github.com/streambus/streambus/log/internal/datafile"
+	"github.com/streambus/streambus/log/internal/format"
 )
 
-// pinnedSpan locates a span of a Read. Callers may modify Read.Spans, so other goroutines cannot use those.
+// pinnedSpan locates a span of a Read. Callers may modify the result of Read.Spans, so other goroutines cannot use those.
 type pinnedSpan struct{ file, begin, end uint32 }
 
 // completeReads has the reads of a file that Log.Read has returned, with the number of their references.
@@ -21,11 +22,21 @@ type completeReads struct {
 // register is called when the read has all its spans.
 func (r *Read) register() {
 	r.pinned = r.pin[:]
-	if len(r.Spans) > len(r.pin) {
-		r.pinned = make([]pinnedSpan, len(r.Spans))
+	if len(r.spans) > len(r.pin) {
+		r.pinned = make([]pinnedSpan, len(r.spans))
 	}
-	for i, s := range r.Spans {
+	for i, s := range r.spans {
 		r.pinned[i] = pinnedSpan{s.File.(*spanFile).owner.id, uint32(s.Pos), uint32(s.Pos) + uint32(s.Len)}
+	}
+	// The verification needs the whole frame.
+	pinned := r.pinned
+	for _, s := range r.diskSpans() {
+		for pinned[0] != (pinnedSpan{s.file.id, uint32(s.begin), uint32(s.end)}) {
+			pinned = pinned[1:]
+		}
+		pinned[0].begin = uint32(max(s.entryPos-format.FrameHeaderLen, 0))
+		pinned[0].end = uint32(s.entryEnd)
+		pinned = pinned[1:]
 	}
 	for _, f := range r.files {
 		f.complete.add(r)

@@ -1,10 +1,10 @@
 package log
 
-// Verifying a consumer's read
+// When a read is verified
 //
-// A fetch response passes its spans from the page cache to the socket, so no other code sees their bytes, and many clients do not check
-// CRCs. Bytes that may have come from the disk are therefore read once more before the response is built, while an error can still be
-// limited to one partition. A failure is reported to the readChecker, which turns it into a hole and so starts the repair.
+// A Read hands out no byte that may have come from the disk before the verifier has seen it (read_verifier.go). Append and Copy verify their
+// copy. Spans and ReadAt first read the bytes once more, because a fetch response passes its spans from the page cache to the socket, and many
+// clients do not check CRCs. A failure is reported to the readChecker, which turns it into a hole and so starts the repair.
 //
 // Two kinds of spans cannot have come from the disk, and cost nothing: those in the ring, and those that were written to the page cache
 // within the last two maintenance intervals. The second exemption is only for a reader that has reached the log's end, so not for a replay.
@@ -12,79 +12,82 @@ package log
 import (
 	"cmp"
 	"errors"
-	"hash/crc32"
+	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/streambus/streambus/internal/disk/pagecache"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
 )
 
-const (
-	// verifyBufferBytes fits into a processor's L2 cache, so that the checksum reads no memory.
-	verifyBufferBytes = 128 << 10
-	// verifyLoadBytes is how much is loaded from the disk before it is verified.
-	verifyLoadBytes = 4 << 20
-)
+// verifyLoadBytes is how much is loaded from the disk before it is verified.
+const verifyLoadBytes = 4 << 20
 
-var (
-	errBatchTruncated = errors.New("the batch is truncated")
-	errBatchChecksum  = errors.New("the batch's CRC is wrong")
-	castagnoli        = crc32.MakeTable(crc32.Castagnoli)
-	verifyBuffers     = sync.Pool{New: func() any { return new([verifyBufferBytes]byte) }}
-)
-
-// unverifiedSpan is a span of whole batches, whose offsets must be in [from, upTo).
-type unverifiedSpan struct {
-	read       *Read
-	source     *spanFile
-	begin, end int64
-	from, upTo offset
+// diskSpan is a span of a Read that may have come from the disk.
+type diskSpan struct {
+	batchRange
+	read   *Read
+	source *spanFile
+	at     int // where it begins among the read's bytes
 }
 
-func (s *unverifiedSpan) span() env.Span {
+func (s *diskSpan) span() env.Span {
 	return env.Span{File: s.source, Pos: s.begin, Len: int(s.end - s.begin)}
 }
 
-// needsVerification reports whether the read must verify its span that begins at a position.
-func (c *collector) needsVerification(source *spanFile, begin int64) bool {
-	f := source.owner
-	if !c.r.Consumer || (source.InMemory() && !f.direct.Evicted(begin+1)) {
-		return false
+// diskSpanLists holds *[]diskSpan.
+var diskSpanLists = sync.Pool{New: func() any { return new([]diskSpan) }}
+
+func (r *Read) addDiskSpan(s diskSpan) {
+	if r.fromDisk == nil {
+		r.fromDisk = diskSpanLists.Get().(*[]diskSpan)
 	}
-	justWritten := f.direct == nil && f.createdByProcess && format.At(f.id, begin) >= position(f.table.recent.justWritten.Load())
-	return !justWritten || !c.isTailing()
+	*r.fromDisk = append(*r.fromDisk, s)
 }
 
-// NeedsVerification reports whether VerifyReads has work for the read. It is always false without ReadRequest.Consumer.
-func (r *Read) NeedsVerification() bool { return len(r.unverified) > 0 }
-
-// VerifyReads checks the CRCs and offsets of the batches that may have come from the disk, and may wait for the disk. It returns a
-// KAFKA_STORAGE_ERROR for each read that has an invalid or unreadable batch. Reads that share files are cheaper to verify together.
-//
-// A read that is MayBePacked is only loaded into the page cache, because its reader must use CopyVerified anyway.
-func VerifyReads(reads ...*Read) (failed map[*Read]error) {
-	var spans, toCopy []unverifiedSpan
-	for _, r := range reads {
-		if r.MayBePacked {
-			toCopy = append(toCopy, r.unverified...)
-		} else {
-			spans = append(spans, r.unverified...)
-		}
-		r.unverified = nil
-	}
-	for sortSpans(toCopy); len(toCopy) > 0; {
-		toCopy = toCopy[loadSpans(toCopy):]
-	}
-	if len(spans) == 0 {
+// diskSpans returns the spans that await their verification.
+func (r *Read) diskSpans() []diskSpan {
+	if r.fromDisk == nil {
 		return nil
 	}
-	sortSpans(spans)
-	v := spanVerifier{buf: verifyBuffers.Get().(*[verifyBufferBytes]byte)}
-	defer verifyBuffers.Put(v.buf)
+	return *r.fromDisk
+}
+
+// freeDiskSpans is called once they are verified, because a response may keep the read for minutes.
+func (r *Read) freeDiskSpans() {
+	if list := r.fromDisk; list != nil {
+		clear(*list)
+		*list = (*list)[:0]
+		diskSpanLists.Put(list)
+		r.fromDisk = nil
+	}
+}
+
+// mayBeFromDisk reports whether a reader may get the bytes from a position on from the disk.
+func (f *file) mayBeFromDisk(pos int64, tailing bool) bool {
+	if f.direct != nil {
+		return f.direct.Evicted(pos + 1)
+	}
+	justWritten := f.createdByProcess && format.At(f.id, pos) >= position(f.table.recent.justWritten.Load())
+	return !justWritten || !tailing
+}
+
+// NeedsVerification reports whether Spans would verify the read, and so might wait for the disk.
+func (r *Read) NeedsVerification() bool { return r.fromDisk != nil && r.failure == nil }
+
+// VerifyReads does the work of Read.Spans for several reads, which is cheaper if they share files. Spans then returns the results.
+func VerifyReads(reads ...*Read) {
+	spans := spansToVerify(reads)
+	if len(spans) == 0 {
+		return
+	}
+	v := newVerifier()
+	defer v.free()
 	for i, loaded, joined := 0, 0, 0; i < len(spans); i++ {
+		s := spans[i]
 		if i == loaded {
 			loaded += loadSpans(spans[i:])
 		}
@@ -92,32 +95,52 @@ func VerifyReads(reads ...*Read) (failed map[*Read]error) {
 			for joined++; joined < loaded && pagecache.Joins(spans[joined-1].span(), spans[joined].span()); {
 				joined++
 			}
-			v.begin(spans[i].source, spans[joined-1].end)
+			v.useFile(s.file, spans[joined-1].end)
 		}
-		err := v.verifySpan(&spans[i])
-		if err != nil && v.end > spans[i].end { // a read may have failed in a later span
+		v.prefixesOnly = s.read.forFollower
+		result := v.verify(&s.batchRange)
+		if result.cause != nil && v.end > s.end { // a read may have failed in a later span
 			joined = i + 1
-			v.begin(spans[i].source, spans[i].end)
-			err = v.verifySpan(&spans[i])
+			v.useFile(s.file, s.end)
+			v.prefixesOnly = s.read.forFollower
+			result = v.verify(&s.batchRange)
 		}
-		if err != nil {
-			if failed == nil {
-				failed = map[*Read]error{}
-			}
-			failed[spans[i].read] = err
+		if err := s.conclude(result, v.packed); err != nil {
+			s.read.failure = err
 		}
 	}
-	return failed
+	for _, r := range reads {
+		if r.failure == nil {
+			r.freeDiskSpans()
+		}
+	}
 }
 
-func sortSpans(spans []unverifiedSpan) {
-	slices.SortFunc(spans, func(a, b unverifiedSpan) int {
-		return cmp.Compare(format.At(a.source.owner.id, a.begin), format.At(b.source.owner.id, b.begin))
+// LoadReads brings reads that are about to be copied into the page cache, which is cheaper if they share files.
+func LoadReads(reads ...*Read) {
+	for spans := spansToVerify(reads); len(spans) > 0; {
+		spans = spans[loadSpans(spans):]
+	}
+}
+
+// spansToVerify returns the spans in the order of their files.
+func spansToVerify(reads []*Read) (spans []*diskSpan) {
+	for _, r := range reads {
+		if r.NeedsVerification() {
+			spans = slices.Grow(spans, len(*r.fromDisk))
+			for i := range *r.fromDisk {
+				spans = append(spans, &(*r.fromDisk)[i])
+			}
+		}
+	}
+	slices.SortFunc(spans, func(a, b *diskSpan) int {
+		return cmp.Compare(format.At(a.file.id, a.begin), format.At(b.file.id, b.begin))
 	})
+	return spans
 }
 
 // loadSpans brings the leading spans into the page cache, and returns their number.
-func loadSpans(spans []unverifiedSpan) (n int) {
+func loadSpans(spans []*diskSpan) (n int) {
 	var loader pagecache.Loader
 	for bytes := int64(0); n < len(spans) && bytes < verifyLoadBytes; n++ {
 		loader.Add(spans[n].span())
@@ -127,74 +150,20 @@ func loadSpans(spans []unverifiedSpan) (n int) {
 	return n
 }
 
-// spanVerifier reads a range of adjacent spans through one buffer.
-type spanVerifier struct {
-	buf    *[verifyBufferBytes]byte
-	source *spanFile
-	end    int64  // of the range
-	data   []byte // the part of buf that has the bytes from pos on
-	pos    int64
-	packed bool // verify has met a packed batch
-}
-
-func (v *spanVerifier) begin(source *spanFile, end int64) {
-	*v = spanVerifier{buf: v.buf, source: source, end: end}
-}
-
-// bytesAt returns at least n bytes from pos on. They must be in the range, and pos must not decrease.
-func (v *spanVerifier) bytesAt(pos, n int64) ([]byte, error) {
-	if pos+n > v.pos+int64(len(v.data)) {
-		read, err := v.source.ReadAt(v.buf[:min(verifyBufferBytes, v.end-pos)], pos)
-		v.data = v.buf[:read]
-		v.pos = pos
-		if err != nil {
-			return nil, err
-		}
-	}
-	return v.data[pos-v.pos:], nil
-}
-
-func (v *spanVerifier) verifySpan(s *unverifiedSpan) error {
-	v.packed = false
-	pos, cause := v.verify(s.begin, s.end, s.from, s.upTo)
-	if v.packed && !s.read.MayBePacked {
+// conclude reports a failed verification to the readChecker, and returns it as a KAFKA_STORAGE_ERROR.
+func (s *diskSpan) conclude(result verdict, packed bool) error {
+	if packed && !s.read.MayBePacked {
 		s.read.notePacked()
 	}
-	if cause == nil || errors.Is(cause, kafkaproto.ErrKafkaStorageError) { // a failed read has reported itself
+	cause := result.cause
+	if cause == nil || errors.Is(cause, kafkaproto.ErrKafkaStorageError) { // the second is no evidence about the batches
 		return cause
 	}
-	ReportSpan(s.span(), cause)
-	return asStorageError(&CorruptionError{File: s.source.Name(), Position: pos, Detail: cause.Error()})
-}
-
-// verify returns where the valid batches in [pos, end) end, and why the next one is invalid. Their offsets must ascend within [from, upTo).
-func (v *spanVerifier) verify(pos, end int64, from, upTo offset) (validEnd int64, cause error) {
-	for pos < end {
-		if end-pos < kafkaproto.BatchHeaderLen {
-			return pos, errBatchTruncated
-		}
-		header, err := v.bytesAt(pos, kafkaproto.BatchHeaderLen)
-		if err != nil {
-			return pos, err
-		}
-		b := kafkaproto.Batch(header)
-		next, want := pos+batchSize(b), b.CRC()
-		switch {
-		case b.Magic() != 2 || next < pos+kafkaproto.BatchHeaderLen:
-			return pos, format.ErrFrameShape
-		case !hasOffsetsIn(b, from, upTo):
-			return pos, errBatchOffsets
-		case next > end:
-			return pos, errBatchTruncated
-		}
-		from = b.NextOffset()
-		v.packed = v.packed || b.IsPacked()
-		if got, err := v.checksum(pos+kafkaproto.PrefixLen, next); err != nil || got != want {
-			return pos, cmp.Or(err, errBatchChecksum)
-		}
-		pos = next
+	s.file.readFailed(s.begin, s.end-s.begin, cause)
+	if diskio.IsIO(cause) {
+		return asStorageError(fmt.Errorf("read %s at %d: %w", s.file.path, result.end, cause))
 	}
-	return pos, nil
+	return &CorruptionError{File: s.file.path, Position: result.end, Detail: cause.Error()}
 }
 
 // notePacked records that the log has packed batches from before the engine was opened.
@@ -208,22 +177,4 @@ func (r *Read) notePacked() {
 // notePacked requires l.mu.
 func (l *Log) notePacked(upTo offset) {
 	l.mutableRare().packedUpTo = max(l.rare().packedUpTo, upTo)
-}
-
-func (v *spanVerifier) checksum(pos, end int64) (crc uint32, err error) {
-	for pos < end {
-		data, err := v.bytesAt(pos, 1)
-		if err != nil {
-			return 0, err
-		}
-		data = data[:min(int64(len(data)), end-pos)]
-		crc = crc32.Update(crc, castagnoli, data)
-		pos += int64(len(data))
-	}
-	return crc, nil
-}
-
-// hasOffsetsIn reports whether all offsets of a batch are in [from, upTo). Its CRC does not cover its base offset.
-func hasOffsetsIn(b kafkaproto.Batch, from, upTo offset) bool {
-	return b.BaseOffset() >= from && b.BaseOffset() < upTo && b.LastOffset() < upTo
 }

@@ -18,29 +18,38 @@ func consumerRead(t *testing.T, l *Log, from offset, cursor *Cursor) *Read {
 	return r
 }
 
-// No checksum of a batch covers its leader epoch, and a wrong one changes no record.
+// verifyReads returns the errors of the reads that fail.
+func verifyReads(reads ...*Read) (failed map[*Read]error) {
+	VerifyReads(reads...)
+	for _, r := range reads {
+		if _, err := r.Spans(); err != nil {
+			if failed == nil {
+				failed = map[*Read]error{}
+			}
+			failed[r] = err
+		}
+	}
+	return failed
+}
+
 func TestVerificationFindsAFlipInAnyByte(t *testing.T) {
 	t.Parallel()
-	const leaderEpochAt, magicAt = 12, 16
 	for at := range int64(kafkaproto.BatchHeaderLen + 8) {
-		if at >= leaderEpochAt && at < magicAt {
-			continue
-		}
 		testwait.Bubble(t, func(t *testing.T) {
 			d := newFailingDisk(t)
 			batch, err := d.victim.Read(ReadRequest{From: 4, UpTo: 5, MaxBytes: 1 << 20})
 			must(t, err)
-			flipBit(d.world, batch.Spans[0].File.(*spanFile).owner.path, 8*(batch.Spans[0].Pos+at)+7)
+			flipBit(d.world, batch.spans[0].File.(*spanFile).owner.path, 8*(batch.spans[0].Pos+at)+7)
 			batch.Release()
 
 			victim, other := consumerRead(t, d.victim, 0, nil), consumerRead(t, d.other, 0, nil)
-			failed := VerifyReads(victim, other)
+			failed := verifyReads(victim, other)
 			if !errors.Is(failed[victim], ErrCorrupt) || !errors.Is(failed[victim], kafkaproto.ErrKafkaStorageError) || failed[other] != nil {
 				t.Fatalf("byte %d: %v", at, failed)
 			}
 			d.pass()
 			before := consumerRead(t, d.victim, 0, nil)
-			if failed := VerifyReads(before); failed != nil || before.Next < 3 || before.Next > 4 || d.corruptions.Load() != 1 {
+			if failed := verifyReads(before); failed != nil || before.Next < 3 || before.Next > 4 || d.corruptions.Load() != 1 {
 				t.Errorf("byte %d: after %d reports, a read ends at %d: %v", at, d.corruptions.Load(), before.Next, failed)
 			}
 		})
@@ -56,12 +65,12 @@ func TestVerificationCoversBatchesOfAnySize(t *testing.T) {
 		for i := range 24 {
 			mustAppend(t, logs[i%2], spec{n: 1, size: 20 + i*i*i*100, text: fmt.Sprint("batch ", i, " ")})
 		}
-		if failed := VerifyReads(consumerRead(t, logs[0], 0, nil), consumerRead(t, logs[1], 1, nil)); failed != nil {
+		if failed := verifyReads(consumerRead(t, logs[0], 0, nil), consumerRead(t, logs[1], 1, nil)); failed != nil {
 			t.Fatal(failed)
 		}
 		flip(t, w.mem, "batch 23 ", 5*verifyBufferBytes)
 		intact, corrupt := consumerRead(t, logs[0], 0, nil), consumerRead(t, logs[1], 0, nil)
-		if failed := VerifyReads(intact, corrupt); len(failed) != 1 || !errors.Is(failed[corrupt], ErrCorrupt) {
+		if failed := verifyReads(intact, corrupt); len(failed) != 1 || !errors.Is(failed[corrupt], ErrCorrupt) {
 			t.Error(failed)
 		}
 	})
@@ -125,7 +134,7 @@ func TestSpanThatHasPartlyLeftTheRingIsVerified(t *testing.T) {
 		e.files.lookup(e.files.recent.newest.Load()).direct.Evict()
 		flip(t, w.mem, "partly evicted", 20)
 		r := consumerRead(t, l, 0, nil)
-		if err := VerifyReads(r)[r]; !errors.Is(err, ErrCorrupt) || !r.Spans[0].File.(*spanFile).InMemory() {
+		if err := verifyReads(r)[r]; !errors.Is(err, ErrCorrupt) || !r.spans[0].File.(*spanFile).InMemory() {
 			t.Error(err)
 		}
 	})
@@ -150,7 +159,7 @@ func TestPartialReadFindsWrongOffsets(t *testing.T) {
 				batch, err := d.victim.Read(ReadRequest{From: c.batch, UpTo: c.batch + 1, MaxBytes: 1 << 20})
 				must(t, err)
 				maxBytes := batch.Bytes * 3 / 2
-				flipBit(d.world, batch.Spans[0].File.(*spanFile).owner.path, 8*batch.Spans[0].Pos+c.bit)
+				flipBit(d.world, batch.spans[0].File.(*spanFile).owner.path, 8*batch.spans[0].Pos+c.bit)
 				batch.Release()
 
 				for from := offset(0); err == nil; from++ {
@@ -158,7 +167,7 @@ func TestPartialReadFindsWrongOffsets(t *testing.T) {
 					if r, err = d.victim.Read(ReadRequest{From: from, UpTo: 9, MaxBytes: maxBytes, Consumer: true, Cursor: cursor}); err != nil {
 						break
 					}
-					err = VerifyReads(r)[r]
+					err = verifyReads(r)[r]
 					r.Release()
 					if err == nil && (from == c.batch || r.Next != from+1) {
 						t.Fatalf("the read from %d has %d bytes, up to %d", from, r.Bytes, r.Next)
@@ -191,12 +200,12 @@ func TestCopyFindsWrongBaseOffsets(t *testing.T) {
 				d.start()
 			}
 			r := consumerRead(t, d.victim, 10, nil)
-			if got, err := r.CopyVerified(make([]byte, r.CopySize(1))); err != nil || len(got) != r.Bytes/3 || r.CopySize(1) > r.Bytes/2 {
+			if got, err := r.Copy(make([]byte, r.CopySize(1))); err != nil || len(got) != r.Bytes/3 || r.CopySize(1) > r.Bytes/2 {
 				t.Fatalf("%d of %d intact bytes were copied: %v", len(got), r.Bytes, err)
 			}
-			flipBit(d.world, r.Spans[0].File.(*spanFile).owner.path, 8*r.Spans[0].Pos+bit)
+			flipBit(d.world, r.spans[0].File.(*spanFile).owner.path, 8*r.spans[0].Pos+bit)
 			for _, size := range []int{r.CopySize(1), r.Bytes} {
-				if _, err := r.CopyVerified(make([]byte, size)); !errors.Is(err, ErrCorrupt) {
+				if _, err := r.Copy(make([]byte, size)); !errors.Is(err, ErrCorrupt) {
 					t.Errorf("a copy of %d bytes: %v", size, err)
 				}
 			}

@@ -191,9 +191,9 @@ func TestSlowReaderDoesNotKeepARemovedFile(t *testing.T) {
 	e.delete(1, 2)
 	mustRewrite(t, e.Engine)
 	var stat syscall.Stat_t
-	fd, _ := read.Spans[0].File.Fd()
+	fd, _ := read.spans[0].File.Fd()
 	must(t, syscall.Fstat(int(fd), &stat))
-	if _, err := read.AppendVerified(nil); err != nil || stat.Nlink > 0 || stat.Blocks*512 > 3*400_000 {
+	if _, err := read.Append(nil); err != nil || stat.Nlink > 0 || stat.Blocks*512 > 3*400_000 {
 		t.Errorf("the file has %d names and takes %d bytes: %v", stat.Nlink, stat.Blocks*512, err)
 	}
 }

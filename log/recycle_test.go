@@ -186,7 +186,7 @@ func TestFileInUseIsNotRecycled(t *testing.T) {
 				t.Fatal("it is there")
 			}
 			fill(t, e, other, 3)
-			if r.Spans != nil { // as sendfile would
+			if r.spans != nil { // as sendfile would
 				if after := readEverything(t, r); !bytes.Equal(before, after) {
 					t.Error("what was read has changed")
 				}

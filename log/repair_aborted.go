@@ -149,12 +149,13 @@ func (m *markerFinder) load(e *Engine, ent *stored.Entry) error {
 	if err := diskio.ReadFull(f.handle, m.buf, int64(ent.Pos)); err != nil {
 		return failedEntry(f, ent, int64(ent.Pos), err)
 	}
-	size, cause := verifyBatches(m.buf, ent.Base, ent.Last+1)
-	if m.corrupt = cause != nil; m.corrupt {
+	whole := e.rangeOf(f, ent, nil)
+	result, _ := verifyCopy(&whole, m.buf)
+	if m.corrupt = result.cause != nil; m.corrupt {
 		m.anyCorrupt = true
-		f.readFailed(int64(ent.Pos), int64(ent.Length), cause)
+		f.readFailed(int64(ent.Pos), int64(ent.Length), result.cause)
 	}
-	for b := range kafkaproto.Batches(m.buf[:size]) {
+	for b := range kafkaproto.Batches(m.buf[:result.end-whole.begin]) {
 		if b.IsControl() && b.NumRecords() > 0 {
 			m.markers = append(m.markers, b.BaseOffset())
 		}

@@ -37,6 +37,7 @@ func TestMarkersAreReadOnce(t *testing.T) {
 		t.Errorf("compaction read %d bytes of a log with %d", read, size)
 	}
 	size = l.Size()
+	size += size / 100 // the headers of the frames
 	repairReads := func(when string, minBytes, maxBytes int64) {
 		t.Helper()
 		l = restarted(t, w, l)
@@ -107,7 +108,7 @@ func TestCorruptMarkerKeepsTransactionAborted(t *testing.T) {
 	mustClean(t, l.e)
 	read, err := l.Read(ReadRequest{From: 1, UpTo: 2, MaxBytes: 1 << 20})
 	must(t, err)
-	span := read.Spans[0]
+	span := read.spans[0]
 	flipBit(w, span.File.Name(), 8*(span.Pos+kafkaproto.BatchHeaderLen)-1) // the record count becomes 0
 	read.Release()
 	l.repairTransactions(true)

@@ -11,6 +11,9 @@ import (
 // unreadableRetryDelay is how long jobs avoid a file that one of them could not read.
 const unreadableRetryDelay = 10 * time.Minute
 
+// corruptRetryDelay replaces it after corruption. By then the readChecker has made a hole, which keeps jobs away until the repair.
+const corruptRetryDelay = 10 * time.Second
+
 // readFaults remembers the files and logs that jobs could not read. The picker and the cleaner would otherwise choose
 // the same work repeatedly, and one bad sector would prevent the whole directory from freeing space.
 type readFaults struct {
@@ -36,9 +39,13 @@ func (r *readFaults) init(e *Engine) {
 // noteUnreadable handles an error in reading a log's records from a file.
 func (r *readFaults) noteUnreadable(id tp, file uint32, err error) error {
 	now := r.e.env.Clock.Now()
+	delay := unreadableRetryDelay
+	if errors.Is(err, ErrCorrupt) {
+		delay = corruptRetryDelay
+	}
 	r.mu.Lock()
 	maps.DeleteFunc(r.files, func(_ uint32, until time.Time) bool { return !until.After(now) })
-	r.files[file] = now.Add(unreadableRetryDelay)
+	r.files[file] = now.Add(delay)
 	r.mu.Unlock()
 	return r.noteCorrupt(id, err)
 }

@@ -339,7 +339,7 @@ func (n *sizedNode) upload() {
 			must(n.t, err)
 			r.Background()
 			n.disk.skipPayload.Store(true)
-			for _, s := range r.Spans {
+			for _, s := range r.spans {
 				must(n.t, diskio.ReadFull(s.File, buf[:s.Len], s.Pos))
 			}
 			n.disk.skipPayload.Store(false)

@@ -169,7 +169,7 @@ func BenchmarkStorageColdRead(b *testing.B) {
 	for from := offset(0); from < 2000; {
 		r, err := logs[37].Read(ReadRequest{From: from, UpTo: 2000, MaxBytes: 1 << 20})
 		s.must(err)
-		for _, span := range r.Spans {
+		for _, span := range r.spans {
 			read += float64((int(span.Pos%page) + span.Len + page - 1) / page * page)
 			reads++
 		}

@@ -79,9 +79,9 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	return n
 }
 
-// ReadOf returns a Read of spans that do not belong to a log. Read.Release calls release once.
+// ReadOf returns a Read of spans that do not belong to a log, and that the caller has verified. Read.Release calls release once.
 func ReadOf(spans []env.Span, next kafkaproto.Offset, release func()) *Read {
-	r := &Read{Spans: spans, Next: next, release: release}
+	r := &Read{spans: spans, Next: next, release: release}
 	for _, s := range spans {
 		r.Bytes += s.Len
 	}
@@ -92,7 +92,7 @@ func ReadOf(spans []env.Span, next kafkaproto.Offset, release func()) *Read {
 func ReadOfBytes(batches []byte, next kafkaproto.Offset, release func()) *Read {
 	r := &Read{Bytes: len(batches), Next: next, release: release}
 	if len(batches) > 0 {
-		r.Spans = append(r.span[:0], env.InMemory(batches, 0, len(batches)))
+		r.spans = append(r.span[:0], env.InMemory(batches, 0, len(batches)))
 	}
 	return r
 }

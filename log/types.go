@@ -302,29 +302,33 @@ type ReadRequest struct {
 	MaxSpans int
 	// Deferrable allows an empty, Limited result at Options.MaxReadFiles even with MinOneBatch. The caller retries later.
 	Deferrable bool
-	// Consumer marks the read of a consumer. If it stops, the engine keeps the log's next records in the page cache for a while. The
-	// caller must use VerifyReads or AppendVerified before it passes the records on.
+	// Consumer marks the read of a consumer. If it stops, the engine keeps the log's next records in the page cache for a while.
 	Consumer bool
+	// Follower marks a read for a follower, which checks the batches' CRCs itself. Read.Spans then verifies only what those omit.
+	Follower bool
 	// PackedMaxBytes, unless it is 0, replaces MaxBytes if the read may have packed batches.
 	PackedMaxBytes int
 }
 
-// Read is a part of a log, as spans of files. Their bytes do not change until Release.
+// Read is a part of a log, as spans of files. Their bytes do not change until Release, and are only accessible through methods that
+// verify them (read_bytes.go).
 type Read struct {
-	Spans []env.Span
 	Bytes int
 	Next  kafkaproto.Offset // where the next read continues; From if nothing was read
 	// Limited reports that the limit on spans or open files ended the read before UpTo.
 	Limited bool
 	// MayBePacked is set if the read may have packed batches (kafkaproto.Batch.IsPacked). For batches from before the engine was
-	// opened, only VerifyReads finds that out.
+	// opened, only the verification finds that out.
 	MayBePacked bool
 
-	base       offset // no batch begins below it
-	log        *Log   // set with unverified
-	files      []*file
-	pinned     []pinnedSpan
-	unverified []unverifiedSpan
+	forFollower bool
+	spans       []env.Span
+	files       []*file
+	pinned      []pinnedSpan
+	fromDisk    *[]diskSpan // nil once they are verified
+	log         *Log        // set with fromDisk
+	copied      int         // so many leading bytes were verified by Copy
+	failure     error       // of VerifyReads
 	// release is set if the spans are of other files, see ReadOf.
 	release func()
 	// Memory for the usual case of one span.

@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log/internal/diskio"
 	"github.com/streambus/streambus/log/internal/format"
+	"github.com/streambus/streambus/log/internal/leaderepoch"
 	"github.com/streambus/streambus/log/internal/stored"
 )
 
@@ -23,6 +24,47 @@ func (e *Engine) walk(ent *stored.Entry, fn func(b kafkaproto.Batch, pos int64) 
 	}
 	defer e.files.release(f)
 	return walkFile(f, ent, int64(ent.Pos), fn)
+}
+
+// walkVerified is walk for a caller that passes on what the headers say. It fails when it reaches a batch that the verifier has not proven.
+func (l *Log) walkVerified(ent *stored.Entry, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
+	epochs, err := l.verifierEpochs()
+	if err != nil {
+		return err
+	}
+	end, failure := l.e.verifiedEnd(ent, int64(ent.Pos), epochs, true)
+	proven := *ent
+	proven.Length = uint32(end) - ent.Pos
+	more := true
+	err = l.e.walk(&proven, func(b kafkaproto.Batch, pos int64) (_ bool, err error) {
+		more, err = fn(b, pos)
+		return more, err
+	})
+	if err != nil || !more {
+		return err
+	}
+	return failure
+}
+
+// verifiedEnd verifies an entry from the batch at pos on, if it may come from the disk. It returns where the proven batches end, and the error
+// of the others.
+func (e *Engine) verifiedEnd(ent *stored.Entry, pos int64, epochs leaderepoch.Table, tailing bool) (int64, error) {
+	f, err := e.files.acquireFor(ent)
+	if err != nil {
+		return pos, err
+	}
+	defer e.files.release(f)
+	rest := e.rangeOf(f, ent, epochs)
+	rest.begin = pos
+	if !f.mayBeFromDisk(pos, tailing) {
+		return rest.end, nil
+	}
+	f.loadHeaders(ent, pos, rest.end-pos)
+	result := verifyStored(&rest)
+	if result.cause != nil {
+		return result.end, failedEntry(f, ent, result.end, result.cause)
+	}
+	return result.end, nil
 }
 
 // walkFile is Engine.walk for an open file, starting with the batch at pos.
@@ -113,6 +155,11 @@ func (w *walker) nextHeader(pos int64) (kafkaproto.Batch, error) {
 	return b, nil
 }
 
+// hasOffsetsIn reports whether all offsets of a batch are in [from, upTo).
+func hasOffsetsIn(b kafkaproto.Batch, from, upTo offset) bool {
+	return b.BaseOffset() >= from && b.BaseOffset() < upTo && b.LastOffset() < upTo
+}
+
 // isPlausibleHeader reports whether b can be the header of the entry's batch at pos.
 func isPlausibleHeader(e *stored.Entry, b kafkaproto.Batch, pos int64) bool {
 	return b.Magic() == 2 && b.Length() >= kafkaproto.BatchHeaderLen-12 && pos+batchSize(b) <= int64(e.Pos)+int64(e.Length) &&
@@ -127,6 +174,9 @@ func failedEntry(f *file, ent *stored.Entry, pos int64, cause error) error {
 
 // entryError returns the error for an entry that could not be read: an I/O error, or a *CorruptionError.
 func entryError(f *file, ent *stored.Entry, pos int64, cause error) error {
+	if errors.Is(cause, kafkaproto.ErrKafkaStorageError) {
+		return cause
+	}
 	if diskio.IsIO(cause) {
 		return asStorageError(fmt.Errorf("read %s at %d: %w", f.path, pos, cause))
 	}

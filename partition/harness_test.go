@@ -321,13 +321,9 @@ func bytesOf(t testing.TB, res ReadResult) []byte {
 		t.Fatalf("read: %v", res.Err)
 	}
 	defer res.Read.Release()
-	var out []byte
-	for _, s := range res.Read.Spans {
-		at := len(out)
-		out = append(out, make([]byte, s.Len)...)
-		if _, err := s.File.ReadAt(out[at:], s.Pos); err != nil {
-			t.Fatal(err)
-		}
+	out, err := res.Read.Append(nil)
+	if err != nil {
+		t.Fatal(err)
 	}
 	return out
 }

@@ -141,7 +141,7 @@ func (v *move) copyOnce() (int, error) {
 	return len(data), err
 }
 
-// readBytes reads whole batches of a log, and verifies their checksums so that no corruption is copied.
+// readBytes reads whole batches of a log.
 func readBytes(l *log.Log, from, upTo kafkaproto.Offset) ([]byte, error) {
 	if from >= upTo {
 		return nil, nil
@@ -151,7 +151,7 @@ func readBytes(l *log.Log, from, upTo kafkaproto.Offset) ([]byte, error) {
 		return nil, err
 	}
 	defer read.Release()
-	return read.AppendVerified(nil)
+	return read.Append(nil)
 }
 
 // takeOver replaces the log with the copy, and reports whether the move has ended. Appends wait meanwhile.

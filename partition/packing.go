@@ -8,8 +8,8 @@ package partition
 //   - It, or one of the last packBackoff batches, has not shrunk by a quarter.
 //   - Consumers have recently read the partition's bytes more than three times.
 //
-// A consumer's Read returns the stored batches, because a waiting fetch repeats its reads. The reader calls ReadResult.Unpack once,
-// when it responds. Until then, the size of the result is an estimate.
+// A consumer's Read returns the stored batches, because a waiting fetch repeats its reads. The reader calls Finish once, when it
+// responds. Until then, the size of the result is an estimate.
 
 import (
 	"cmp"
@@ -128,32 +128,27 @@ func (r *ReadRequest) maxUnpacked() int {
 func (s *packingState) setConsumerRead(r *ReadRequest, read *log.Read, res *ReadResult) {
 	res.Read = read
 	res.from = r.Offset
+	res.maxBytes = r.MaxBytes
 	res.packing = s
 	res.referencedBytes += min(s.expansion(read), max(r.MaxBytes-read.Bytes, 0)) // a quota would never admit more
 }
 
-// NeedsUnpack reports whether a consumer's result may have packed batches. log.VerifyReads may make it true.
+// NeedsUnpack reports whether a consumer's result may have packed batches, so that Finish will copy it. The verification may make it true.
 func (r *ReadResult) NeedsUnpack() bool {
 	return r.packing != nil && r.Read != nil && r.Read.MayBePacked && r.Read.Bytes > 0
 }
 
-// Unpack gives a consumer's result the batches that the producers have sent. If it has packed ones, it keeps at most maxBytes, or with
-// minOneBatch at least one batch. It returns how many bytes it then holds in memory, which is at most maxHeld. The caller must first pass
-// the read to log.VerifyReads. After an error, Read is nil.
-func (r *ReadResult) Unpack(maxBytes, maxHeld int, minOneBatch bool) (held int, err error) {
-	if !r.NeedsUnpack() {
-		return 0, nil
-	}
+// unpack gives a result that NeedsUnpack the batches that the producers have sent. If it has packed ones, it keeps at most maxBytes, or with
+// minOneBatch at least one batch. It returns how many bytes it then holds in memory, which is at most maxHeld.
+func (r *ReadResult) unpack(maxBytes, maxHeld int, minOneBatch bool) (held int, err error) {
 	read := r.Read
 	r.referencedBytes = 0
 	limit := min(maxBytes, maxHeld)
 	buf := bufferpool.Get(read.CopySize(limit)) // no batch shrinks when it is unpacked
 	defer bufferpool.Put(buf)
-	stored, err := read.CopyVerified(buf)
+	stored, err := read.Copy(buf)
 	if err != nil {
-		read.Release()
-		r.Read = nil
-		return 0, storageError(err)
+		return 0, err
 	}
 	if len(stored) == read.Bytes && !kafkaproto.HasPacked(stored) {
 		read.MayBePacked = false
@@ -162,7 +157,7 @@ func (r *ReadResult) Unpack(maxBytes, maxHeld int, minOneBatch bool) (held int, 
 	}
 	leading, size, last := kafkaproto.FitUnpacked(stored, limit, minOneBatch)
 	if last == nil {
-		r.Discard()
+		r.discard()
 		return 0, nil
 	}
 	next := read.Next

@@ -48,12 +48,7 @@ func (n *testNode) storesPacked(p *Partition, b []byte) bool {
 func unpacked(t *testing.T, p *Partition, r ReadRequest) []byte {
 	t.Helper()
 	res := p.Read(r)
-	if res.Err == nil {
-		res.Err = log.VerifyReads(res.Read)[res.Read]
-	}
-	if res.Err == nil {
-		_, res.Err = res.Unpack(r.MaxBytes, cmp.Or(r.MaxUnpackedBytes, math.MaxInt), r.MinOneBatch)
-	}
+	Finish(ResponseLimits{MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, MaxHeld: cmp.Or(r.MaxUnpackedBytes, math.MaxInt)}, &res)
 	return bytesOf(t, res)
 }
 

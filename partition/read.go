@@ -42,7 +42,7 @@ type ReadRequest struct {
 	// Session is the follower's fetch session. Without one, the fetch does not confirm a leader whose lease has
 	// expired.
 	Session *FollowerSession
-	// Suspect is set if the follower has received a batch with a wrong CRC at Offset.
+	// Suspect is set if the follower has received a batch with a wrong CRC, or offsets that descend, from Offset on.
 	Suspect bool
 	// Offer specifies which offsets the follower serves to consumers.
 	Offer replication.Offer
@@ -52,7 +52,7 @@ type ReadRequest struct {
 	Near       func(broker int32) bool
 	// Cursor caches where the last read ended, for sequential readers. May be nil.
 	Cursor *log.Cursor
-	// MaxUnpackedBytes, unless it is 0, lowers MaxBytes for a consumer's result that needs Unpack, and so memory.
+	// MaxUnpackedBytes, unless it is 0, lowers MaxBytes for a consumer's result that Finish must unpack, and so memory.
 	MaxUnpackedBytes int
 	// MaxSpans and Deferrable are as in log.ReadRequest.
 	MaxSpans   int
@@ -75,7 +75,7 @@ func (r *ReadRequest) positions() kafkaproto.Positions {
 }
 
 // ReadResult is the result of a read. Read is nil if Err, Diverging or Redirected is set. Otherwise it may be empty,
-// and the caller must release it after sending its spans.
+// and the caller must release it. A caller that sends it to a client first passes it to Finish.
 type ReadResult struct {
 	Err           error
 	Read          *log.Read
@@ -99,20 +99,31 @@ type ReadResult struct {
 	// Postponed indicates that the next records are tiered, and were not cached or did not fit.
 	Postponed bool
 
-	referencedBytes int  // how much larger Read becomes when a gateway resolves its references, or probably does in Unpack
+	referencedBytes int  // how much larger Read becomes when a gateway resolves its references, or probably does in Finish
 	downloading     bool // the next records are not readable yet
 
-	// For Unpack, and only in a consumer's result.
-	from    kafkaproto.Offset
-	packing *packingState
+	// For Finish, and only in a consumer's result.
+	from     kafkaproto.Offset
+	maxBytes int
+	packing  *packingState
 }
 
 // RecordBytes returns the size of the records that the client receives. It exceeds Read.Bytes if a gateway resolves references,
-// and is an estimate before Unpack.
+// and is an estimate before Finish.
 func (r *ReadResult) RecordBytes() int { return r.Read.Bytes + r.referencedBytes }
 
-// Discard releases the records of a consumer's result, and leaves it empty.
-func (r *ReadResult) Discard() {
+// FailedRead returns the result for a partition that could not be read. As in Kafka, its list of aborted transactions
+// is empty rather than null.
+func FailedRead(err error) ReadResult {
+	return ReadResult{
+		Aborted: []log.AbortedTxn{},
+		Err:     err, HighWatermark: kafkaproto.NoOffset, LastStable: kafkaproto.NoOffset, LogStart: kafkaproto.NoOffset,
+		TieredEnd: kafkaproto.NoOffset, LeaderID: -1, LeaderEpoch: kafkaproto.NoLeaderEpoch,
+	}
+}
+
+// discard releases the records of a consumer's result, and leaves it empty.
+func (r *ReadResult) discard() {
 	r.More = r.More || r.Read.Bytes > 0
 	r.Read.Release()
 	r.Read = &log.Read{Next: r.from}
@@ -209,7 +220,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 	}
 	request := log.ReadRequest{
 		From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor,
-		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable, Consumer: r.ReplicaID < 0,
+		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable, Consumer: r.ReplicaID < 0, Follower: r.ReplicaID >= 0,
 	}
 	if request.Consumer {
 		request.PackedMaxBytes = p.packing.storedLimit(r.maxUnpacked())

@@ -127,7 +127,11 @@ func scanUnread(s *Lookup, l *log.Log, read *log.Read, buf *[unreadWindow]byte) 
 	from := s.Next
 	var aborted []log.AbortedTxn
 	listed := false
-	for _, span := range read.Spans {
+	spans, err := read.Spans()
+	if err != nil {
+		return err
+	}
+	for _, span := range spans {
 		bytes := buf[:min(span.Len, unreadWindow)] // a larger span is a single batch, and only its header is needed
 		if _, err := span.File.ReadAt(bytes, span.Pos); err != nil {
 			return err
@@ -135,7 +139,6 @@ func scanUnread(s *Lookup, l *log.Log, read *log.Read, buf *[unreadWindow]byte) 
 		for len(bytes) >= kafkaproto.BatchHeaderLen {
 			b := kafkaproto.Batch(bytes)
 			if b.IsTransactional() && !b.IsControl() && !listed {
-				var err error
 				aborted, err = l.Aborted(from, read.Next)
 				if err != nil {
 					return err

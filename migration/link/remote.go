@@ -164,7 +164,7 @@ func (m *mirror) read(from kafkaproto.Offset, maxBytes int) ([]byte, []log.Abort
 		return nil, nil, result.Err
 	}
 	defer result.Read.Release()
-	batches, err := result.Read.AppendVerified(nil)
+	batches, err := result.Read.Append(nil)
 	if kafkaproto.HasPacked(batches) { // the source has them as their producers sent them
 		leading, size, _ := kafkaproto.FitUnpacked(batches, maxBytes, true)
 		batches = kafkaproto.AppendAllUnpacked(make([]byte, 0, size), leading)

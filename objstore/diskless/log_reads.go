@@ -24,7 +24,7 @@ func ReadReferences(read func(log.ReadRequest) (*log.Read, error), r log.ReadReq
 		end := len(batches)
 		part, err := read(log.ReadRequest{From: next, UpTo: r.UpTo, MaxBytes: size, MinOneBatch: true, Cursor: r.Cursor})
 		if err == nil {
-			batches, err = part.AppendVerified(batches)
+			batches, err = part.Append(batches)
 			part.Release()
 		}
 		switch {

@@ -165,6 +165,11 @@ func (p *Pool) RunInline() {
 		}
 		t()
 	}
+	p.CancelInline()
+}
+
+// CancelInline ends an inline turn, and hands the queued tasks to workers. The caller may hold locks.
+func (p *Pool) CancelInline() {
 	p.reserved.Add(-1)
 	shards := p.allShards()
 	for i := range shards {

@@ -209,7 +209,7 @@ func (o *sourceReader) awaitBatch(offset kafkaproto.Offset) ([]byte, error) {
 			return nil, res.Err
 		}
 		downloading := res.Read.Bytes == 0 && res.Read.Next == offset
-		batches, err := res.Read.AppendVerified(nil)
+		batches, err := res.Read.Append(nil)
 		res.Read.Release()
 		if !downloading {
 			return batches, err

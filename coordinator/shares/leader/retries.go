@@ -106,8 +106,7 @@ func (f *scanResult) appendScanned(dst []byte) ([]byte, error) {
 	if len(f.batches) == 0 {
 		return dst, nil
 	}
-	n := f.scannedBytes()
-	all, err := (&log.Read{Spans: f.spansOf(0, n), Bytes: n}).Append(dst)
+	all, err := f.appendRange(dst, 0, f.scannedBytes())
 	if err != nil {
 		return dst, kafkaproto.ErrKafkaStorageError.With("cannot read records for a redelivery: %w", err)
 	}

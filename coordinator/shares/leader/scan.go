@@ -15,6 +15,7 @@ import (
 // scanResult is a log read with the batches in it, of which only the headers have been decoded.
 type scanResult struct {
 	*log.Read
+	spans     []env.Span        // set by scan
 	start     kafkaproto.Offset // log start offset
 	aborted   []log.AbortedTxn
 	batches   []batchAt
@@ -65,8 +66,11 @@ func (limit *scanLimit) reachedWith(b delivery.LogBatch) bool {
 }
 
 // scan decodes batch headers until the limit is reached.
-func (f *scanResult) scan(limit scanLimit) error {
-	pagecache.Load(f.Spans...)
+func (f *scanResult) scan(limit scanLimit) (err error) {
+	if f.spans, err = f.Spans(); err != nil {
+		return err
+	}
+	pagecache.Load(f.spans...)
 	var buf [headerBytes]byte
 	var window []byte // the buffered bytes starting at pos
 	for pos := 0; pos < f.Bytes; {
@@ -86,7 +90,7 @@ func (f *scanResult) scan(limit scanLimit) error {
 		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
 		at := batchAt{LogBatch: batch, begin: pos, end: pos + size, recordBytes: size, compressed: b.Codec() != kafkaproto.CodecNone && !b.IsReference()}
 		at.reference = b.IsReference()
-		if memory, ok := f.Spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
+		if memory, ok := f.spans[0].File.(*env.Memory); ok && b.IsReference() { // a read with references is one span of memory
 			at.recordBytes = diskless.RecordBytes(memory.Bytes(int64(pos), size))
 		}
 		f.batches = append(f.batches, at)
@@ -121,10 +125,19 @@ func (f *scanResult) trim(taken []delivery.Taken, from kafkaproto.Offset) Got {
 	return Got{Read: f.Read, Spans: f.spansOf(begin, end), Bytes: recordBytes(f.batches[first : last+1]), Taken: taken}
 }
 
+// appendRange appends the read's bytes from begin up to end.
+func (f *scanResult) appendRange(dst []byte, begin, end int) ([]byte, error) {
+	all := slices.Grow(dst, end-begin)[:len(dst)+end-begin]
+	if _, err := f.ReadAt(all[len(dst):], int64(begin)); err != nil {
+		return dst, err
+	}
+	return all, nil
+}
+
 // spansOf returns the spans of the read's bytes from begin up to end.
 func (f *scanResult) spansOf(begin, end int) (spans []env.Span) {
 	at := 0
-	for _, s := range f.Spans {
+	for _, s := range f.spans {
 		from, to := max(begin, at), min(end, at+s.Len)
 		if from < to {
 			spans = append(spans, env.Span{File: s.File, Pos: s.Pos + int64(from-at), Len: to - from})

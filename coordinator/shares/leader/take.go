@@ -249,15 +249,9 @@ func (sp *sharePartition) read(from kafkaproto.Offset, limit scanLimit, o *Optio
 		start, err := sp.logStart()
 		return scanResult{start: start, err: err}
 	}
+	partition.Finish(partition.ResponseLimits{MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, MaxHeld: cmp.Or(w.MaxUnpackedBytes, math.MaxInt)}, &res)
 	if res.Err != nil {
 		return scanResult{err: res.Err}
-	}
-	if err := log.VerifyReads(res.Read)[res.Read]; err != nil {
-		res.Read.Release()
-		return scanResult{err: err}
-	}
-	if _, err := res.Unpack(w.MaxBytes, cmp.Or(w.MaxUnpackedBytes, math.MaxInt), w.OneBatch); err != nil {
-		return scanResult{err: err}
 	}
 	f := scanResult{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark, postponed: res.Postponed}
 	f.err = f.scan(limit)

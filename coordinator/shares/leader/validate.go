@@ -3,7 +3,6 @@ package leader
 import (
 	"github.com/streambus/streambus/coordinator/shares/delivery"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 )
 
 // Any log may hold a batch that was stored under sampled validation, here or in another cluster, and cannot be read. A client that receives it
@@ -27,7 +26,7 @@ func (v *validator) validate(f *scanResult, below kafkaproto.Offset) (err error)
 		}
 		unreadable := at.reference // the limit has risen during the read; the next read resolves references
 		if at.compressed {
-			batch, err = (&log.Read{Spans: f.spansOf(at.begin, at.end), Bytes: at.end - at.begin}).Append(batch[:0])
+			batch, err = f.appendRange(batch[:0], at.begin, at.end)
 			if err != nil {
 				return kafkaproto.ErrKafkaStorageError.With("cannot read a batch to validate it: %w", err)
 			}

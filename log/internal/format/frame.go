@@ -19,6 +19,7 @@ const (
 	FileHeaderLen  = 64
 	FrameHeaderLen = 96
 	FrameAlign     = 8
+	LengthOffset   = 84
 	CRCOffset      = 92
 
 	// maxPayload is the largest length that is accepted from a frame header.
@@ -76,7 +77,7 @@ func (h *FrameHeader) Encode(b []byte) {
 	be.PutUint64(b[64:], uint64(h.Last))
 	be.PutUint64(b[72:], uint64(h.MaxTime))
 	be.PutUint32(b[80:], h.Batches)
-	be.PutUint32(b[84:], h.Length)
+	be.PutUint32(b[LengthOffset:], h.Length)
 	be.PutUint32(b[88:], h.Gap)
 	be.PutUint32(b[CRCOffset:], h.CRC)
 }
@@ -101,7 +102,7 @@ func (h *FrameHeader) Decode(b []byte) error {
 	h.Last = kafkaproto.Offset(be.Uint64(b[64:]))
 	h.MaxTime = int64(be.Uint64(b[72:]))
 	h.Batches = be.Uint32(b[80:])
-	h.Length = be.Uint32(b[84:])
+	h.Length = be.Uint32(b[LengthOffset:])
 	h.Gap = be.Uint32(b[88:])
 	h.CRC = be.Uint32(b[CRCOffset:])
 	if h.Kind != FrameData && h.Kind != FrameControl || h.Length > maxPayload {
@@ -115,6 +116,33 @@ func FrameChecksum(salt uint64, header []byte) uint32 {
 	var s [8]byte
 	binary.BigEndian.PutUint64(s[:], salt)
 	return crc32.Update(crc32.Update(0, CRCTable, s[:]), CRCTable, header[:CRCOffset])
+}
+
+// DiffersByHeaderByte reports whether one changed byte of a data frame's header explains a wrong checksum. got covers the header and
+// prefixBytes bytes after it. Any other change passes for that with a probability of 6 in a million.
+//
+// A CRC is linear, so the difference depends only on the change and its distance from the end. Running the CRC's register backwards
+// by that distance leaves the change itself.
+func DiffersByHeaderByte(got, want uint32, prefixBytes int) bool {
+	difference := got ^ want
+	for shift := 0; shift < 32; shift += 8 {
+		if difference&^(0xff<<shift) == 0 { // in the stored checksum
+			return true
+		}
+	}
+	for distance := range prefixBytes + CRCOffset {
+		for range 8 {
+			if difference&(1<<31) != 0 {
+				difference = (difference^crc32.Castagnoli)<<1 | 1
+			} else {
+				difference <<= 1
+			}
+		}
+		if difference <= 0xff {
+			return distance >= prefixBytes
+		}
+	}
+	return false
 }
 
 var (

@@ -49,6 +49,13 @@ func (t Table) At(o kafkaproto.Offset) kafkaproto.LeaderEpoch {
 	return epoch
 }
 
+// Only returns the epoch of the offsets from first to last, and false if they have several. Offsets below all epochs count as the first one's,
+// because Advance has removed theirs.
+func (t Table) Only(first, last kafkaproto.Offset) (kafkaproto.LeaderEpoch, bool) {
+	epoch := t.At(last)
+	return epoch, len(t) == 0 || last < t[0].Start || t.At(max(first, t[0].Start)) == epoch
+}
+
 // End returns the largest epoch that is not above requested, and its end offset.
 func (t Table) End(requested kafkaproto.LeaderEpoch, logEnd kafkaproto.Offset) (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	if requested < 0 || len(t) == 0 {

@@ -76,7 +76,7 @@ func (l *backLog) newBytes() (int64, error) {
 		} else if err != nil {
 			return 0, err
 		}
-		batches, err := read.AppendVerified(nil)
+		batches, err := read.Append(nil)
 		if read.Release(); err != nil {
 			return 0, err
 		}
@@ -282,7 +282,7 @@ func (r *batchReader) peek() (kafkaproto.Batch, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.buffer, err = read.AppendVerified(r.buffer[:0])
+		r.buffer, err = read.Append(r.buffer[:0])
 		next := read.Next
 		if read.Release(); err != nil || next <= r.next { // the second: compaction has left nothing up to the end
 			return nil, err

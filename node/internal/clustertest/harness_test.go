@@ -166,13 +166,11 @@ func values(t testing.TB, p *partition.Partition) map[kafkaproto.Offset]string {
 			res.Read.Release()
 			return out
 		}
-		for _, span := range res.Read.Spans {
-			buf := make([]byte, span.Len)
-			if _, err := span.File.ReadAt(buf, span.Pos); err != nil {
-				t.Fatal(err)
-			}
-			collect(t, buf, out)
+		buf, err := res.Read.Append(nil)
+		if err != nil {
+			t.Fatal(err)
 		}
+		collect(t, buf, out)
 		next = res.Read.Next
 		res.Read.Release()
 	}

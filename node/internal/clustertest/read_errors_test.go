@@ -64,7 +64,11 @@ func (s *badSectorFS) fail(t *testing.T, n *Node, cause error) *log.Log {
 		t.Fatal(err)
 	}
 	defer read.Release()
-	span := read.Spans[0]
+	spans, err := read.Spans()
+	if err != nil {
+		t.Fatal(err)
+	}
+	span := spans[0]
 	s.bad.Store(&badSector{span.File.Name(), span.Pos + int64(span.Len) - 1, cause})
 	return l
 }

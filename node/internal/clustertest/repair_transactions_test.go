@@ -31,7 +31,9 @@ func TestRepairOfLostAbortMarkerKeepsTransactionAborted(t *testing.T) {
 		"corrupt WAL": func(f replicaFixture) {
 			read, err := logOf(f).Read(log.ReadRequest{From: marker, UpTo: marker + 1, MaxBytes: 1 << 20})
 			f.onCall.check(err)
-			span := read.Spans[0]
+			spans, err := read.Spans()
+			f.onCall.check(err)
+			span := spans[0]
 			path := span.File.Name()
 			read.Release()
 			crashed := f.disks[3].Crash(100, rand.New(rand.NewPCG(1, 1)))

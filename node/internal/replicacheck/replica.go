@@ -179,7 +179,7 @@ func readChunk(l *log.Log, from kafkaproto.Offset, q compare.Query, buffer []byt
 	defer read.Release()
 	c.next = read.Next
 	read.Background()
-	c.batches, err = read.AppendVerified(buffer[:0])
+	c.batches, err = read.Append(buffer[:0])
 	return c, err
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 )
 
 // batchReader iterates over the record batches in a byte range of a file.
@@ -73,7 +72,7 @@ var (
 	headerBuffers = sync.Pool{New: func() any { return new([8 << 10]byte) }}
 )
 
-// eachBatch verifies the checksum of each batch in a span, so that corruption is never uploaded, and calls f with it.
+// eachBatch verifies the checksum of each batch in a span of resolved references, so that corruption is never uploaded, and calls f with it.
 func eachBatch(s env.Span, f func(kafkaproto.Batch) error) error {
 	buf := chunkBuffers.Get().(*[1 << 20]byte)
 	defer chunkBuffers.Put(buf)
@@ -87,7 +86,6 @@ func eachBatch(s env.Span, f func(kafkaproto.Batch) error) error {
 			err = b.CheckCRC()
 		}
 		if err != nil {
-			log.ReportSpan(s, err)
 			return err
 		}
 		if err := f(b); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/health/jobs"
+	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -51,7 +52,14 @@ func (d *pendingObject) addResolved(lg *log.Log, from, to kafkaproto.Offset) err
 	if err != nil {
 		return err
 	}
-	return d.addKept(read)
+	d.reads = append(d.reads, read)
+	spans, err := d.addSpans(read)
+	for _, s := range spans {
+		if err == nil {
+			err = d.pace(s.Len, func() error { return eachBatch(s, d.builder.Add) })
+		}
+	}
+	return err
 }
 
 // addLocal adds the offsets [from, to). It keeps the first reads while descriptors are plentiful. That saves a copy, and lets the
@@ -84,33 +92,56 @@ func (d *pendingObject) addLocal(lg *log.Log, from, to kafkaproto.Offset) error 
 // addKept adds a read whose batches are sent directly from its files.
 func (d *pendingObject) addKept(read *log.Read) error {
 	d.reads = append(d.reads, read)
-	for _, s := range read.Spans {
+	if err := d.eachBatch(read, d.builder.Add); err != nil {
+		return err
+	}
+	_, err := d.addSpans(read)
+	return err
+}
+
+// addSpans makes the spans of a read the next part of the object.
+func (d *pendingObject) addSpans(read *log.Read) ([]env.Span, error) {
+	spans, err := read.Spans()
+	for _, s := range spans {
 		d.batches = append(d.batches, io.NewSectionReader(s.File, s.Pos, int64(s.Len)))
 	}
-	return d.verify(read, d.builder.Add)
+	return spans, err
 }
 
 // addReleased adds a read whose batches are read again for the upload.
 func (d *pendingObject) addReleased(read *log.Read, part *releasedPart) error {
 	defer read.Release()
 	d.batches = append(d.batches, part)
-	return d.verify(read, func(b kafkaproto.Batch) error {
+	return d.eachBatch(read, func(b kafkaproto.Batch) error {
 		part.add(b)
 		return d.builder.Add(b)
 	})
 }
 
-// verify is eachBatch for a read, within the rate limit.
-func (d *pendingObject) verify(read *log.Read, f func(kafkaproto.Batch) error) error {
-	for _, s := range read.Spans {
-		if err := d.c.smoothThrottle.take(d.ctx, int64(s.Len)); err != nil {
-			return err
+// eachBatch calls f with each batch of a part.
+func (d *pendingObject) eachBatch(read *log.Read, f func(kafkaproto.Batch) error) error {
+	return d.pace(read.Bytes, func() error {
+		buf := chunkBuffers.Get().(*[1 << 20]byte)
+		defer chunkBuffers.Put(buf)
+		batches, err := read.Append(buf[:0])
+		for b := range kafkaproto.Batches(batches) {
+			if err := f(b); err != nil {
+				return err
+			}
 		}
-		if err := eachBatch(s, f); err != nil {
-			return err
-		}
-		jobs.AddProgress(d.ctx, int64(s.Len))
+		return err
+	})
+}
+
+// pace calls read within the rate limit, and counts its bytes as progress.
+func (d *pendingObject) pace(bytes int, read func() error) error {
+	if err := d.c.smoothThrottle.take(d.ctx, int64(bytes)); err != nil {
+		return err
 	}
+	if err := read(); err != nil {
+		return err
+	}
+	jobs.AddProgress(d.ctx, int64(bytes))
 	return nil
 }
 

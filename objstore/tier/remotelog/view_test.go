@@ -88,7 +88,8 @@ func TestUnsentResponsesKeepFewCacheFilesOpen(t *testing.T) {
 		must(t, err)
 		spans = append(spans, some...)
 	}
-	got, err := log.ReadOf(spans, 0, nil).Append(nil)
+	got := make([]byte, len(want))
+	_, err = log.ReadOf(spans, 0, nil).ReadAt(got, 0)
 	must(t, err)
 	for _, v := range views {
 		v.release()

@@ -159,7 +159,7 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 	}
 	defer result.Read.Release()
 	resp.OpenTxn = result.LastStable < result.HighWatermark
-	if resp.Batches, err = result.Read.AppendVerified(nil); err != nil {
+	if resp.Batches, err = result.Read.Append(nil); err != nil {
 		return err
 	}
 	if resp.Batches, err = withoutAborted(resp.Batches, result.Aborted); err != nil {

@@ -153,7 +153,7 @@ func (s *Store) load(leader partition.Mirror) error {
 		if err != nil {
 			return err
 		}
-		batches, err := read.AppendVerified(nil)
+		batches, err := read.Append(nil)
 		read.Release()
 		if err == nil && len(batches) == 0 {
 			err = copying.ErrLoading

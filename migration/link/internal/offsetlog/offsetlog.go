@@ -56,7 +56,7 @@ func replayLog(ctx context.Context, m partition.Mirror) (*replay, error) {
 		if err != nil {
 			return nil, err
 		}
-		batches, err := read.AppendVerified(nil)
+		batches, err := read.Append(nil)
 		read.Release()
 		if err == nil {
 			err = r.addAll(batches)
