@@ -311,6 +311,28 @@ func TestErasureKeepsTheFrameOfAnUnverifiedRead(t *testing.T) {
 	})
 }
 
+// Retention and compaction derive the ends of segments from batch headers.
+func TestRaisedBaseOffsetEndsNoSegment(t *testing.T) {
+	t.Parallel()
+	testwait.Bubble(t, func(t *testing.T) {
+		f := frameLayouts["plain"].store(t)
+		f.l.SetConfig(LogConfig{Compact: true, SegmentBytes: 100})
+		flipBit(f.w, f.path, 8*int64(f.entry.Pos)+8)
+		end, err := f.l.cleanableEnd(f.l.Ends().Written, f.w.clock.Now())
+		must(t, err)
+		if end != f.entry.Last+1 {
+			t.Errorf("the closed segments end at %d, want %d", end, f.entry.Last+1)
+		}
+		for range 2 {
+			f.l.e.maintenance.reads.step()
+			f.w.advance(maxRecheckDelay)
+		}
+		if holes := f.l.Holes(); len(holes) != 1 {
+			t.Errorf("the holes are %v", holes)
+		}
+	})
+}
+
 // The scrubber finds a changed leader epoch by the frame's checksum. Its report must not be dismissed.
 func TestScrubberTurnsAChangedPrefixIntoAHole(t *testing.T) {
 	t.Parallel()

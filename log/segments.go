@@ -179,6 +179,11 @@ func (w *segmentWalk) addEntry(e *stored.Entry) error {
 		return w.add(e.Last, left, t)
 	}
 	err = w.l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
+		if !hasOffsetsIn(b, e.Base, e.Last+1) { // the segment would end beyond its records
+			if _, err := w.l.e.verifiedEnd(e, int64(e.Pos), nil, false); err != nil {
+				return false, err
+			}
+		}
 		if b.BaseOffset() >= w.next && w.fits(e.Last, left, t) {
 			return false, w.add(e.Last, left, t)
 		}
