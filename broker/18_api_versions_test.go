@@ -199,7 +199,7 @@ func TestFinalizedFeaturesAndTheirEpochComeFromTheMetadata(t *testing.T) {
 		for _, f := range resp.FinalizedFeatures {
 			got[f.Name] = f.MaxVersionLevel
 		}
-		if len(got) != 8 || got["streams.version"] != 1 || got[controller.ShareVersion] != 2 || got["transaction.version"] != 2 || got[controller.GroupVersion] != 1 || got[controller.StreambusVersion] != 9 || got["metadata.version"] != 33 || got["kraft.version"] != 1 || got["eligible.leader.replicas.version"] != 1 {
+		if len(got) != 8 || got["streams.version"] != 1 || got[controller.ShareVersion] != 2 || got["transaction.version"] != 2 || got[controller.GroupVersion] != 1 || got[controller.StreambusVersion] != 10 || got["metadata.version"] != 33 || got["kraft.version"] != 1 || got["eligible.leader.replicas.version"] != 1 {
 			t.Errorf("finalized: %v", got)
 		}
 		if resp.FinalizedFeaturesEpoch != b.quorum.Image().FeaturesEpoch() || resp.FinalizedFeaturesEpoch < 0 {

@@ -24,6 +24,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -169,7 +170,7 @@ func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest,
 				if denied := r.authorize(describeTopicConfigs, name); denied != nil {
 					out.ConfigErrorCode = kafkaproto.Code(denied)
 				} else {
-					out.NumPartitions, out.ReplicationFactor, out.Configs = a.NumPartitions, a.ReplicationFactor, s.topicConfigs(a.Configs)
+					out.NumPartitions, out.ReplicationFactor, out.Configs = a.NumPartitions, a.ReplicationFactor, s.topicConfigs(name, a.Configs)
 				}
 			}
 		}
@@ -180,7 +181,7 @@ func (s *Server) createTopicsResponse(r *request, req *kmsg.CreateTopicsRequest,
 }
 
 // topicConfigs returns the effective configs of a topic with the given overrides.
-func (s *Server) topicConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
+func (s *Server) topicConfigs(topic string, set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
 	entries := s.config.TopicEntries(set)
 	configs := make([]kmsg.CreateTopicsResponseTopicConfig, len(entries))
 	for i, e := range entries {
@@ -197,6 +198,13 @@ func (s *Server) topicConfigs(set map[string]string) []kmsg.CreateTopicsResponse
 		case config.FromBroker:
 			c.Source = int8(config.SourceStatic)
 		default:
+			c.Source = int8(config.SourceDefault)
+		}
+		if c.Name != minisr.Key {
+			continue
+		}
+		if value, applies := s.defaultMinISR(s.quorum.Image(), topic); applies {
+			c.Value = &value
 			c.Source = int8(config.SourceDefault)
 		}
 		if c.IsSensitive {

@@ -102,7 +102,7 @@ func (s *Server) configsOf(image *controller.Image, requested *kmsg.DescribeConf
 		if _, ok := image.Topic(name); !ok {
 			return nil, kafkaproto.ErrUnknownTopicOrPartition
 		}
-		return s.config.DescribeTopic(image.Config(controller.TopicConfig, name), requested.ConfigNames...), nil
+		return s.describeTopicConfigs(image, name, requested.ConfigNames), nil
 	case kmsg.ConfigResourceTypeBroker:
 		if name == "" {
 			return s.config.DescribeCluster(), nil

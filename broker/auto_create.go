@@ -8,6 +8,8 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/topicconfig"
+	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/audit"
 )
@@ -104,12 +106,13 @@ func (s *Server) topicOnDemand(name string, image *controller.Image) controller.
 	for name, value := range keys.fixed {
 		t.Configs[name] = &value
 	}
-	if keys.minISR != "" {
-		isr := s.config.String(keys.minISR)
-		if int(t.ReplicationFactor) < s.config.Int(keys.minISR) {
-			isr = "1"
+	if key := controller.InternalMinISRKeys[name]; key != "" {
+		hasDefault := image.Features()[controller.StreambusVersion] >= controller.MinISRLevel
+		if !hasDefault && int(t.ReplicationFactor) < s.config.Int(key) { // without learners, a further broker would stop the writes
+			t.Configs[minisr.Key] = new("1")
+		} else if !hasDefault || s.config.Origin(key) != config.OriginDefault {
+			t.Configs[minisr.Key] = new(s.config.String(key))
 		}
-		t.Configs["min.insync.replicas"] = &isr
 	}
 	return t
 }
@@ -117,21 +120,20 @@ func (s *Server) topicOnDemand(name string, image *controller.Image) controller.
 // internalTopicKeys has Kafka's settings for each internal topic: its fixed configs, and the names of the broker
 // properties that supply the others.
 var internalTopicKeys = map[string]struct {
-	fixed                                         map[string]string
-	partitions, replication, segmentBytes, minISR string
+	fixed                                 map[string]string
+	partitions, replication, segmentBytes string
 }{
 	kafkaproto.OffsetsTopic: {
 		map[string]string{"cleanup.policy": "compact", "compression.type": "producer"},
-		"offsets.topic.num.partitions", "offsets.topic.replication.factor", "offsets.topic.segment.bytes", "",
+		"offsets.topic.num.partitions", "offsets.topic.replication.factor", "offsets.topic.segment.bytes",
 	},
 	kafkaproto.TransactionsTopic: {
 		map[string]string{"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false"},
 		"transaction.state.log.num.partitions", "transaction.state.log.replication.factor", "transaction.state.log.segment.bytes",
-		"transaction.state.log.min.isr",
 	},
 	kafkaproto.ShareGroupsTopic: {
 		map[string]string{"cleanup.policy": "delete", "compression.type": "producer", "retention.ms": "-1"},
 		"share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.replication.factor",
-		"share.coordinator.state.topic.segment.bytes", "share.coordinator.state.topic.min.isr",
+		"share.coordinator.state.topic.segment.bytes",
 	},
 }

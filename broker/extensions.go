@@ -64,6 +64,10 @@ func (s *Server) handlerOf(call *extension.Call) callHandler {
 		return serveClients
 	case call == extension.PossibleLosses:
 		return servePossibleLosses
+	case call == extension.DescribeReplication:
+		return serveDescribeReplication
+	case call == extension.EndGrowth:
+		return serveEndGrowth
 	case call == extension.SyncLatency && s.partitions != nil:
 		return func(s *Server, _ *request, _ []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.partitions.SyncLatency()

@@ -79,10 +79,13 @@ func TestTheTopicOfTheCoordinatorsHasKafkasConfigs(t *testing.T) {
 		b.initProducer("x")
 		want := map[string]string{
 			"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false",
-			"segment.bytes": "104857600", "min.insync.replicas": "1",
+			"segment.bytes": "104857600",
 		}
 		if got := b.quorum.Image().Config(controller.TopicConfig, kafkaproto.TransactionsTopic); !maps.Equal(got, want) {
 			t.Errorf("configs %v, want %v", got, want)
+		}
+		if got := shownRow(b.dial().describe(topicType, kafkaproto.TransactionsTopic)["min.insync.replicas"]); got != "1 DEFAULT min.insync.replicas=1/DEFAULT" {
+			t.Errorf("min.insync.replicas is %s", got)
 		}
 	})
 }

@@ -49,7 +49,7 @@ var toolClasses = map[string]string{
 func commandsPrintWhatKafkasPrint(t *testing.T, e *engine) {
 	run := func(args []string, stdin string) toolSaid { return e.execute("tools", args, stdin) }
 	if againstKafka {
-		x := startTools(t, startBroker(t))
+		x := startTools(t, startBroker(t, "--set", "min.insync.replicas=1")) // Kafka stores this default by itself
 		run = func(args []string, stdin string) toolSaid {
 			name := strings.TrimSuffix(strings.TrimPrefix(args[0], "kafka-"), ".sh")
 			if name == "storage" { // which ends the JVM whatever it is told

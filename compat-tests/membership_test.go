@@ -205,7 +205,7 @@ func TestOneToThreeNodesRunbook(t *testing.T) {
 	r.run("", "streambus topic create payments -b a.example.com:9092") // grows by itself
 	r.run("one\n", "streambus produce orders -b a.example.com:9092")
 	_, _ = r.try("", "streambus txn describe none -b a.example.com:9092") // creates __transaction_state
-	r.awaitOutput("config describe topic __transaction_state", `min.insync.replicas +1`)
+	r.awaitOutput("config describe topic __transaction_state --all", `min.insync.replicas +1`)
 	r.node(1).stop()
 
 	secret := filepath.Join(t.TempDir(), "secret")
@@ -214,8 +214,8 @@ func TestOneToThreeNodesRunbook(t *testing.T) {
 	for i, line := range steps[1] {
 		r.serve(int32(i+1), line)
 	}
-	if !strings.Contains(r.node(1).logText(), "config set broker --default min.insync.replicas=2") || !strings.Contains(r.node(3).logText(), "single replica") {
-		t.Error("no warning of the overridden min.insync.replicas, or of the single replica")
+	if !strings.Contains(r.node(3).logText(), "single replica") {
+		t.Error("no warning of the single replica")
 	}
 	r.await("three brokers", func(s sight) bool { return len(s.brokers) == clusterNodes })
 	if out, err := r.try("", "streambus topic alter orders --replication-factor 4 -b a.example.com:9092"); err == nil || !strings.Contains(out, "exceeds") {

@@ -28,13 +28,13 @@ func startToolSite(t *testing.T, nodes int) *toolSite {
 		b := prepareBroker(t, 1, "--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", "super.users=User:ANONYMOUS",
 			"--set", "group.initial.rebalance.delay.ms=0", "--set", "group.streams.initial.rebalance.delay.ms=0", "--set", "auto.create.topics.enable=false",
 			"--set", "group.consumer.max.session.timeout.ms=1800000", "--set", "group.consumer.session.timeout.ms=1800000",
-			"--set", "offsets.topic.num.partitions=1", "--set", "share.coordinator.state.topic.num.partitions=1")
+			"--set", "offsets.topic.num.partitions=1", "--set", "share.coordinator.state.topic.num.partitions=1", "--set", "min.insync.replicas=1")
 		b.dir = filepath.Join(memoryDir(t), "data")
 		b.start()
 		settleGroups(t, b)
 		s.nodes = []*broker{b}
 	} else {
-		s.nodes = startCluster(t, nil, "--set", "auto.leader.rebalance.enable=false").nodes
+		s.nodes = startCluster(t, nil, "--set", "auto.leader.rebalance.enable=false", "--set", "min.insync.replicas=1").nodes
 	}
 	for _, b := range s.nodes {
 		s.wires = append(s.wires, openWire(t, b.addr))
@@ -109,7 +109,7 @@ func (s *toolSite) clear() {
 func (s *toolSite) clearConfigs(w *wire, resource configResource, source kmsg.ConfigSource) {
 	configs, _ := s.configs(w, resource, source)
 	if resource.name == "" {
-		delete(configs, "min.insync.replicas") // as in Kafka, the cluster's default can't be removed
+		delete(configs, "min.insync.replicas") // Kafka does not let it be removed
 	}
 	for name := range configs {
 		s.alterConfig(w, resource, name, nil)

@@ -157,7 +157,7 @@ const tokenCommands = `
 
 func TestSecurityToolOutputMatchesKafka(t *testing.T) {
 	parallel(t)
-	b := startSecured(t)
+	b := startSecured(t, "min.insync.replicas=1") // Kafka stores this default by itself
 	s := b.stores
 	createTopic(t, b, "orders", 1)
 	files := t.TempDir()

@@ -25,7 +25,7 @@ var previous = struct {
 }{"0.10.0", "781f5e0e", 9}
 
 // newestLevel is this release's highest streambus.version.
-const newestLevel = 9
+const newestLevel = 10
 
 // programBefore builds the previous release.
 func programBefore(t testing.TB) string {

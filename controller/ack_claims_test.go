@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -89,7 +90,7 @@ func TestClaimDelaysNoFailover(t *testing.T) {
 	for name, killed := range map[string][]int32{"one": {1}, "two at once, which suspends the partition": {1, 2}} {
 		t.Run(name, func(t *testing.T) {
 			s := claimSite(t, 1, 2, 3)
-			s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{minISRKey: new("1")}}}})
+			s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{minisr.Key: new("1")}}}})
 			s.updateClaim(1, ClaimOpened, 0)
 			s.pass(siteTick)
 			for _, id := range killed {
@@ -170,7 +171,7 @@ func TestReportKeepsTheEarliestOffsetAndTheWorstCause(t *testing.T) {
 
 func TestUncleanElectionThatLostNothingIsWithdrawn(t *testing.T) {
 	s := claimSite(t, 1, 2)
-	s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{minISRKey: new("1")}}}})
+	s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: TopicConfig, Name: "t", Set: map[string]*string{minisr.Key: new("1")}}}})
 	s.shutDown(2, 1)
 	s.upgrade(2)
 	s.run(time.Second)

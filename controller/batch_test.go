@@ -29,6 +29,7 @@ var goldenEvents = []struct {
 		Adding: []int32{6}, Removing: []int32{7, 8}, Leader: NoLeader, LeaderEpoch: 9, PartitionEpoch: 70000,
 	}}, "040029010200000000000000000000000000100a0112e0c508030204d804030204d8040108010a010c020e10", 0},
 	{&PartitionChanged{Partition: Partition{Protectors: []int32{1, 2, 3}}}, "04011e000000000000000000000000000000000000000000000000000003020406", 8},
+	{&PartitionChanged{Partition: Partition{Learners: []int32{2}, HadFullISR: true}}, "04021e000000000000000000000000000000000000000000000000000000010401", 10},
 	{&TopicDeleted{ID: kafkaproto.TopicID{1, 2, 15: 16}}, "05001001020000000000000000000000000010", 0},
 	{&BrokerRegistered{Broker: Broker{
 		ID: 7, Epoch: 1 << 40, Incarnation: [16]byte{9}, Rack: ptr("r1"), Fenced: true, ShuttingDown: true,

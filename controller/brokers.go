@@ -102,9 +102,7 @@ func (d *decision) unfence(b *Broker) error {
 	e := d.election()
 	e.unfenced = b.ID
 	d.electForBroker(b.ID, e)
-	if err := d.addInternalReplicas(); err != nil {
-		return err
-	}
+	d.markInternalTopics()
 	return d.growTopics()
 }
 

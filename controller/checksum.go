@@ -42,6 +42,9 @@ func (h *hasher) event(e Event) uint64 {
 	if p, ok := e.(*PartitionChanged); ok && len(p.Partition.Protectors) > 0 {
 		h.coder.version = 1
 	}
+	if p, ok := e.(*PartitionChanged); ok && p.Partition.hasISRHistory() {
+		h.coder.version = isrHistoryVersion
+	}
 	e.code(&h.coder)
 	return xxh3.Hash(h.coder.buf)
 }

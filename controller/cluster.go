@@ -29,7 +29,7 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 		return c.Restored.ClusterID(), nil
 	}
 	d.emit(&ClusterCreated{ClusterID: id})
-	d.prepareEligibleReplicas()
+	d.prepareEligibleReplicas(newestLevel)
 	epoch := d.img.featuresEpoch
 	for _, f := range supportedFeatures {
 		if f.initial > 0 {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -320,11 +321,11 @@ func (c Changes) ConfigsOf(kind ConfigKind) bool {
 
 // Defaults are the cluster's defaults and limits, from the static configuration.
 type Defaults struct {
-	NumPartitions     int32         // num.partitions
-	ReplicationFactor int16         // default.replication.factor; 0 if it is not set (default_replicas.go)
-	MinInSyncReplicas int           // min.insync.replicas
-	UncleanElection   bool          // unclean.leader.election.enable
-	SessionTimeout    time.Duration // broker.session.timeout.ms
+	NumPartitions     int32          // num.partitions
+	ReplicationFactor int16          // default.replication.factor; 0 if it is not set (default_replicas.go)
+	MinInSyncReplicas minisr.Setting // min.insync.replicas
+	UncleanElection   bool           // unclean.leader.election.enable
+	SessionTimeout    time.Duration  // broker.session.timeout.ms
 	// TrustCrashedReplicas is leader.election.trust.crashed.replicas.
 	TrustCrashedReplicas bool
 	// ReturnWait is leader.election.return.wait.ms.
@@ -341,8 +342,8 @@ type Defaults struct {
 	// InternalReplicas is the target replication factor of each internal topic, by name, once there are enough brokers.
 	// A topic that is not in the map keeps its replicas, because the operator has configured its replication factor.
 	InternalReplicas map[string]int16
-	// InternalMinISR is the min.insync.replicas that each internal topic, by name, gets once it has that many replicas.
-	InternalMinISR map[string]int
+	// InternalMinISR has the properties of InternalMinISRKeys, by topic name.
+	InternalMinISR map[string]minisr.Setting
 	// TopicPolicy is the result of config.Config.TopicPolicy. Dynamic configs override it (topic_policy.go).
 	TopicPolicy map[string]string
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -40,8 +41,9 @@ func (d *decision) changeConfigs(c ChangeConfigs) ([]ChangeConfigsResult, error)
 	}
 	if c.ValidateOnly {
 		d.events = nil
+		return results, nil
 	}
-	if err := d.clearObsoleteELRs(); err != nil {
+	if err := d.applyMinISRChange(); err != nil {
 		return nil, err
 	}
 	if err := d.electAfterConfigChange(); err != nil {
@@ -231,12 +233,12 @@ func (d *decision) checkConfigs(id ConfigResource, current, next map[string]stri
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil
 		}
-		_, had := current[minISRKey]
-		_, has := next[minISRKey]
-		if id.Name == "" && had && !has {
+		_, had := current[minisr.Key]
+		_, has := next[minisr.Key]
+		if id.Name == "" && had && !has && d.level < MinISRLevel {
 			return kafkaproto.ErrInvalidConfig.With("Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
 		}
-		if id.Name != "" && slices.Contains(changed, minISRKey) {
+		if id.Name != "" && slices.Contains(changed, minisr.Key) {
 			return kafkaproto.ErrInvalidConfig.With("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 		}
 	case ClientMetricsConfig:

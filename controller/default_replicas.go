@@ -3,13 +3,15 @@ package controller
 // A topic whose replication factor is not configured gets MaxDefaultReplicas replicas. If the cluster has fewer brokers, the topic starts
 // with one replica on each, and is marked as growing. It then gets further replicas as brokers join, because it would otherwise be lost with
 // the first broker of a cluster, or keep too few replicas for having been created while the cluster was starting.
+//
+// The mark stays until an operator chooses a replication factor. It permits a drain to take replicas back if no other broker can hold them
+// (package balance), after which the topic grows again.
 
 import (
 	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/internal/config"
@@ -55,112 +57,101 @@ func (d *decision) markGrowing(t CreateTopic, id kafkaproto.TopicID, factor int,
 	}
 }
 
-// growTopics adds replicas to the growing topics, and removes the marks of those that have enough. It runs when a broker is unfenced, and
-// with the session timer for all other causes, such as the end of a drain or of a reassignment.
-func (d *decision) growTopics() error {
-	if !d.img.hasGrowingTopics() {
-		return nil
+// Growing reports whether a topic's number of replicas follows the number of brokers.
+func (img *Image) Growing(t *Topic) bool { return growingField.get(img, t.ID.String()) }
+
+// EndGrowth makes a topic keep its current number of replicas. The result is nil.
+//
+// Errors: UNKNOWN_TOPIC_OR_PARTITION.
+type EndGrowth struct{ Topic string }
+
+func (EndGrowth) command() {}
+
+func (c EndGrowth) decide(d *decision) error {
+	t, ok := d.img.Topic(c.Topic)
+	if !ok {
+		return kafkaproto.ErrUnknownTopicOrPartition.With("Unable to find a topic named %s.", c.Topic)
 	}
+	if d.img.Growing(t) {
+		d.emit(growingField.remove(t.ID.String()))
+	}
+	return nil
+}
+
+// growTopics adds replicas to the growing topics. It runs when a broker is unfenced, and with the session timer for all other causes, such
+// as the end of a drain or of a reassignment.
+func (d *decision) growTopics() error {
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
-	active := newRing(d.img, 0).active
-	if active < 2 {
+	if d.img.brokers.Len() < 2 {
 		return nil // without visiting the topics of a single broker, all of which are growing
 	}
+	ring := newRing(d.img, 0)
 	for resource := range d.img.ConfigNames(growingConfig) {
 		id, _ := kafkaproto.ParseTopicID(resource) // no topic has the zero ID
 		t, exists := d.img.TopicByID(id)
-		if exists && growingField.get(d.img, resource) {
-			target := d.defaults.targetReplicas(t.Name, d.img.Config(TopicConfig, t.Name))
-			target = int(min(int64(target), d.policyOf(t).upperLimit(config.MaxReplicasKey)))
-			if t.ReplicationFactor() < min(target, active) {
-				d.addReplicas(t, target)
-			}
-			if active < target || slices.ContainsFunc(t.Partitions, (*Partition).Moving) {
-				continue
-			}
-		}
-		d.emit(growingField.remove(resource))
-	}
-	return nil
-}
-
-func (img *Image) hasGrowingTopics() bool {
-	for range img.ConfigNames(growingConfig) {
-		return true
-	}
-	return false
-}
-
-// addInternalReplicas grows the internal topics when a broker is unfenced, even those without a mark: releases up to 0.9.0 set none.
-func (d *decision) addInternalReplicas() error {
-	if len(d.defaults.InternalReplicas) == 0 {
-		return nil
-	}
-	if err := d.applyEmitted(); err != nil {
-		return err
-	}
-	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalReplicas)) {
-		if t, ok := d.img.Topic(name); ok && hasInternalReplicas(name, d.img.Config(TopicConfig, name)) {
-			d.addReplicas(t, int(d.defaults.InternalReplicas[name]))
-		}
-	}
-	return nil
-}
-
-// raiseInternalMinISR sets an internal topic's configured min.insync.replicas if this Step has given it enough
-// replicas. A topic that is created with fewer starts with min.insync.replicas=1. A value that an operator sets later
-// is kept.
-func (d *decision) raiseInternalMinISR() error {
-	if len(d.events) == 0 {
-		return nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalMinISR)) {
-		want := d.defaults.InternalMinISR[name]
-		before, ok := d.Machine.img.Topic(name)
-		if !ok || before.ReplicationFactor() >= want || !slices.ContainsFunc(d.events, func(e Event) bool {
-			c, ok := e.(*PartitionChanged)
-			return ok && c.Topic == before.ID && len(c.Partition.Replicas) >= want
-		}) {
+		if !exists || !growingField.get(d.img, resource) {
+			d.emit(growingField.remove(resource))
 			continue
 		}
-		if err := d.applyEmitted(); err != nil {
-			return err
-		}
-		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= want && config.Canonical(d.img.Config(TopicConfig, name), minISRKey) == "1" {
-			value := strconv.Itoa(want)
-			d.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, name}, Key: minISRKey, Value: &value})
+		configs := d.img.Config(TopicConfig, t.Name)
+		target := int(min(int64(d.defaults.targetReplicas(t.Name, configs)), d.policyOf(t).upperLimit(config.MaxReplicasKey)))
+		if slices.ContainsFunc(t.Partitions, func(p *Partition) bool { return ring.canExtend(p, target) }) {
+			d.addReplicas(t, target)
+		} else if t.ReplicationFactor() >= target && d.defaults.configuresReplicas(t.Name, configs) {
+			d.emit(growingField.remove(resource))
 		}
 	}
 	return nil
 }
 
-// addReplicas never removes a replica. The new ones join the ISR when they have caught up.
+// configuresReplicas reports whether a property sets the replication factor for a topic.
+func (d Defaults) configuresReplicas(name string, configs map[string]string) bool {
+	if hasInternalReplicas(name, configs) {
+		return d.InternalReplicas[name] == 0
+	}
+	return d.ReplicationFactor != 0
+}
+
+// markInternalTopics marks the internal topics with too few replicas when a broker is unfenced: releases up to 0.9.0 set no marks.
+func (d *decision) markInternalTopics() {
+	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalReplicas)) {
+		t, ok := d.img.Topic(name)
+		if !ok || d.img.Growing(t) || !hasInternalReplicas(name, d.img.Config(TopicConfig, name)) {
+			continue
+		}
+		if t.ReplicationFactor() < int(d.defaults.InternalReplicas[name]) {
+			d.emit(growingField.set(t.ID.String(), true))
+		}
+	}
+}
+
+// addReplicas never removes a replica. The new ones are learners until they have caught up (min_isr.go).
 func (d *decision) addReplicas(t *Topic, target int) {
 	ring := newRing(d.img, binary.BigEndian.Uint64(t.ID[:]))
 	for i, p := range t.Partitions {
-		if p.Moving() {
-			continue // the operator's reassignment determines its replicas
-		}
-		replicas := ring.extend(p.Replicas, min(target, ring.active), i)
-		if len(replicas) == len(p.Replicas) {
+		if !ring.canExtend(p, target) {
 			continue
 		}
 		n := *p
-		n.Replicas = replicas
+		n.assignReplicas(ring.extend(p.Replicas, target, i))
 		n.PartitionEpoch++
 		d.emit(&PartitionChanged{Topic: t.ID, Partition: n})
 	}
 }
 
-// extend adds active brokers to a partition's replicas until there are factor of them, preferring racks that the
+// canExtend reports whether a partition has fewer than factor replicas, and an active broker lacks one. An operator's reassignment takes
+// precedence.
+func (r *ring) canExtend(p *Partition, factor int) bool {
+	lacksReplica := func(b rackedBroker) bool { return !slices.Contains(p.Replicas, b.id) }
+	return len(p.Replicas) < factor && !p.Moving() && slices.ContainsFunc(r.brokers[:r.active], lacksReplica)
+}
+
+// extend adds active brokers to a partition's replicas until there are factor of them or none is left, preferring racks that the
 // partition does not use yet. To spread the leaders, it orders the replicas of the i-th partition along the ring,
 // starting at the i-th broker.
 func (r *ring) extend(replicas []int32, factor, i int) []int32 {
-	if len(replicas) >= factor {
-		return replicas
-	}
 	rotated := append(slices.Clone(r.brokers[i%r.active:r.active]), r.brokers[:i%r.active]...)
 	racks := map[string]bool{}
 	for _, s := range r.brokers {

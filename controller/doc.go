@@ -19,7 +19,7 @@
 //  6. unclean_election.go and possible_loss.go: elections that may lose records.
 //  7. planned_changes.go and handover.go: a running leader is replaced.
 //
-// isr.go handles the ISR changes that partition leaders request. The comment of package quorum follows an election from
+// isr.go handles the ISR changes that partition leaders request, and min_isr.go the minimum. The comment of package quorum follows an election from
 // the detection of the crash to the commit, and partition.Manager.Apply continues on the brokers.
 //
 // # After a power failure of all replicas

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -152,16 +153,13 @@ const uncleanElectionKey = "unclean.leader.election.enable"
 // topicRules are the configs of a topic that affect elections.
 type topicRules struct {
 	topic   kafkaproto.TopicID
-	minISR  int
+	minISR  minisr.Setting
 	unclean bool
 }
 
 // rulesOf resolves the configs in this order: the topic's, the cluster-wide dynamic default, the static default.
 func rulesOf(img *Image, d Defaults, t *Topic) topicRules {
-	r := topicRules{topic: t.ID, minISR: max(1, d.MinInSyncReplicas), unclean: d.UncleanElection}
-	if n, err := strconv.Atoi(dynamicConfig(img, t.Name, minISRKey)); err == nil {
-		r.minISR = max(1, n)
-	}
+	r := topicRules{topic: t.ID, minISR: d.minISR(img, t.Name), unclean: d.UncleanElection}
 	if b, err := strconv.ParseBool(dynamicConfig(img, t.Name, uncleanElectionKey)); err == nil {
 		r.unclean = b
 	}
@@ -201,7 +199,7 @@ func (e election) nextState(p *Partition, rules topicRules) *Partition {
 	if n.Leader != NoLeader && !slices.Contains(n.ISR, n.Leader) {
 		clean := slices.Contains(n.ELR, n.Leader)
 		n.ISR, n.ELR, n.LastKnownELR = []int32{n.Leader}, without(n.ELR, n.Leader), nil
-		if !clean || len(n.ISR) >= min(rules.minISR, len(n.Replicas)) {
+		if !clean || !n.underMinISR(rules.minISR) {
 			// After an unclean election, the new leader's log is authoritative, and the logs of the ELR may diverge
 			// from it. If the new ISR satisfies min.insync.replicas, the leader commits records without the ELR. In
 			// both cases its members are no longer eligible.
@@ -260,14 +258,14 @@ func (e election) withoutLeaving(p *Partition, rules topicRules) (isr, elr, last
 // updateELR returns the ISR, ELR and last known leader of a partition whose ISR becomes isr. It corresponds to Kafka's
 // maybePopulateTargetElr.
 //
-//   - If the ISR satisfies min.insync.replicas (capped at the number of replicas), the leader commits records without
+//   - If the ISR satisfies the effective minimum (package minisr), the leader commits records without
 //     the other replicas, so the ELR is empty.
 //   - Otherwise the high watermark cannot advance, so all previous members of the ISR and ELR stay eligible. The
 //     exception is a leaving broker that may have lost records.
 //   - If the ISR is empty, the last leader is remembered. It becomes the only candidate if the ELR is empty too. If
 //     there is no last leader, or its disk is lost, the last candidate takes its place.
-func updateELR(p *Partition, isr []int32, leaving int32, mayLackRecords bool, minISR int) (_, elr, lastKnown []int32) {
-	if len(isr) >= min(minISR, len(p.Replicas)) {
+func updateELR(p *Partition, isr []int32, leaving int32, mayLackRecords bool, minISR minisr.Setting) (_, elr, lastKnown []int32) {
+	if len(isr) >= p.MinISR(minISR) {
 		return isr, nil, nil
 	}
 	for _, r := range p.Replicas {

@@ -24,7 +24,7 @@ var eventTypes = [...]eventType{
 	kindClusterCreated:       {func() Event { return &ClusterCreated{} }, []int16{0}},
 	kindFeatureChanged:       {func() Event { return &FeatureChanged{} }, []int16{0}},
 	kindTopicCreated:         {func() Event { return &TopicCreated{} }, []int16{0}},
-	kindPartitionChanged:     {func() Event { return &PartitionChanged{} }, []int16{0, FlushPolicyLevel}},
+	kindPartitionChanged:     {func() Event { return &PartitionChanged{} }, []int16{0, FlushPolicyLevel, MinISRLevel}},
 	kindTopicDeleted:         {func() Event { return &TopicDeleted{} }, []int16{0}},
 	kindBrokerRegistered:     {func() Event { return &BrokerRegistered{} }, []int16{0, 1, siteLevel}},
 	kindBrokerChanged:        {func() Event { return &BrokerChanged{} }, []int16{0}},

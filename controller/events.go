@@ -127,6 +127,9 @@ func (e *PartitionChanged) code(c *coder) {
 	codePartition(c, &e.Partition)
 }
 
+// isrHistoryVersion is the first version of PartitionChanged with Learners and HadFullISR.
+const isrHistoryVersion = 2
+
 func codePartition(c *coder, p *Partition) {
 	c.int32((*int32)(&p.ID))
 	c.int32(&p.Leader)
@@ -140,6 +143,10 @@ func codePartition(c *coder, p *Partition) {
 	c.ints(&p.Removing, nil)
 	if c.version >= 1 {
 		c.ints(&p.Protectors, p.ISR)
+	}
+	if c.version >= isrHistoryVersion {
+		c.ints(&p.Learners, nil)
+		c.bool(&p.HadFullISR)
 	}
 }
 

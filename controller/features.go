@@ -32,7 +32,7 @@ const (
 )
 
 // newestLevel is the highest level of streambus.version that this release supports. New clusters start at it.
-const newestLevel = 9
+const newestLevel = 10
 
 // ErasureLevel is the first level at which brokers punch holes in their log files. An earlier release would report those as corruption.
 const ErasureLevel = 7

@@ -69,7 +69,7 @@ func (d *decision) updateFeatures(c UpdateFeatures) error {
 			continue
 		}
 		if u.Name == EligibleReplicas && u.Level > 0 {
-			d.prepareEligibleReplicas()
+			d.prepareEligibleReplicas(d.level)
 		}
 		epoch++
 		d.emit(&FeatureChanged{Name: u.Name, Level: u.Level, Epoch: epoch})
@@ -79,8 +79,14 @@ func (d *decision) updateFeatures(c UpdateFeatures) error {
 	}
 	if c.ValidateOnly {
 		d.events = nil
+		return nil
 	}
-	return nil
+	if d.img.level() < MinISRLevel && d.level >= MinISRLevel {
+		if err := d.enableDefaultMinISR(); err != nil {
+			return err
+		}
+	}
+	return d.applyMinISRChange()
 }
 
 // rejectionReason returns Kafka's message for rejecting an update, or "" if the update is valid.

@@ -76,6 +76,10 @@ type Partition struct {
 	PartitionEpoch int32 // increases with every change to the partition
 	// Protectors are the replicas that may count unsynced records under the flush policy "adaptive" (protectors.go).
 	Protectors []int32
+	// Learners are the replicas that growth or a reassignment has added, and that have never been in sync. HadFullISR is set once three
+	// replicas have been. Both determine the minimum ISR (min_isr.go).
+	Learners   []int32
+	HadFullISR bool
 }
 
 // Listener is an address at which a broker serves clients or other brokers.

@@ -110,11 +110,13 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 		n.ISR, n.ELR, n.LastKnownELR = updateELR(p, isr, NoLeader, false, rulesOf(d.img, d.defaults, t).minISR)
 	}
 	n.replaceProtectors(row.Protectors)
+	n.updateISRHistory(d.level) // a reassignment completes under the new minimum
 	n.PartitionEpoch++
 	next := d.maybeCompleteReassignment(t, &n)
-	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+	change := &PartitionChanged{Topic: t.ID, Partition: *next}
+	d.emit(change)
 	d.forgetLostProtectors(t.ID, p, next)
-	return next
+	return &change.Partition
 }
 
 // replicasCorrupted removes a broker from the leadership, ISR and ELR of the partitions in which it has lost records,

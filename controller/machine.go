@@ -62,9 +62,6 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	} else {
 		reply.Value, reply.Err = d.decide(in.Command)
 	}
-	if reply.Err == nil {
-		reply.Err = d.raiseInternalMinISR()
-	}
 	if d.unsupported != nil {
 		reply.Value, reply.Err = nil, d.unsupported
 	}
@@ -143,11 +140,14 @@ type decision struct {
 }
 
 // emit adds events to the decision. An event that the cluster's feature level does not allow fails the whole command
-// (event_levels.go).
+// (event_levels.go). Every change of a partition passes here, so this is where its ISR history is updated (min_isr.go).
 func (d *decision) emit(events ...Event) {
 	for _, e := range events {
 		if err := checkLevel(e, d.level); err != nil && d.unsupported == nil {
 			d.unsupported = err
+		}
+		if c, ok := e.(*PartitionChanged); ok {
+			c.Partition.updateISRHistory(d.level)
 		}
 		d.level = levelAfter(e, d.level)
 		d.events = append(d.events, e)
@@ -225,6 +225,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return d.alterPartition(c)
 	case AlterReassignments:
 		return d.alterReassignments(c)
+	case EndGrowth:
+		return nil, c.decide(d)
 	case UpdateFeatures:
 		return nil, d.updateFeatures(c)
 	case AlterLink:

@@ -8,7 +8,7 @@ func (d Defaults) NeedsBroker(img *Image, broker int32) bool {
 	for t := range img.Topics() {
 		minISR := rulesOf(img, d, t).minISR
 		for _, p := range t.Partitions {
-			if slices.Contains(p.Replicas, broker) && !p.inSync(broker) && (p.Leader == NoLeader || len(p.ISR) < min(minISR, len(p.Replicas))) {
+			if slices.Contains(p.Replicas, broker) && !p.inSync(broker) && (p.Leader == NoLeader || p.underMinISR(minISR)) {
 				return true
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -188,7 +189,7 @@ func TestSurvivorsOfAPowerFailureElectACompleteReplica(t *testing.T) {
 			return ids
 		}
 		factor := []int{2, 3, 3, 3, 5}[r.IntN(5)]
-		defaults := Defaults{MinInSyncReplicas: 1 + r.IntN(2), TrustCrashedReplicas: factor == 2}
+		defaults := Defaults{MinInSyncReplicas: minisr.Setting(1 + r.IntN(2)), TrustCrashedReplicas: factor == 2}
 		elr := r.IntN(4) > 0
 		s := newSite(t, defaults, elr, shuffled(factor)...)
 		s.history = append(s.history, fmt.Sprintf("seed %d: %+v, ELR %v", seed, defaults, elr))

@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -58,7 +59,7 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 			results[i].Err = d.cancelReassignment(t, t.Partitions[r.Partition])
 		} else {
 			results[i].Err = d.reassign(t, t.Partitions[r.Partition], r.Replicas, c.KeepFactor)
-			if results[i].Err == nil && choosesFactor(t.Partitions[r.Partition], r.Replicas) && growingField.get(d.img, t.ID.String()) {
+			if results[i].Err == nil && d.img.Growing(t) && d.choosesFactor(t.Partitions[r.Partition], r.Replicas) {
 				resized = append(resized, t.ID.String())
 			}
 		}
@@ -73,9 +74,14 @@ func (d *decision) alterReassignments(c AlterReassignments) ([]ReassignmentResul
 	return results, nil
 }
 
-// choosesFactor reports whether a reassignment changes the number of replicas or confirms the current ones, instead of moving one.
-func choosesFactor(p *Partition, to []int32) bool {
-	return len(to) != len(p.Targets()) || (!p.Moving() && slices.Equal(to, p.Replicas))
+// choosesFactor reports whether a reassignment changes the number of replicas, other than by taking some back from drained brokers.
+func (d *decision) choosesFactor(p *Partition, to []int32) bool {
+	current := p.Targets()
+	if len(to) >= len(current) {
+		return len(to) > len(current)
+	}
+	drained := d.img.DrainedBrokers()
+	return len(to) < len(removeIf(current, func(r int32) bool { return drained[r] }))
 }
 
 // Moving reports whether a reassignment is in progress.
@@ -111,7 +117,7 @@ func (d *decision) reassign(t *Topic, p *Partition, to []int32, keepFactor bool)
 	}
 	n := *p
 	n.Removing = minus(p.Replicas, to)
-	n.Replicas = append(slices.Clone(to), n.Removing...)
+	n.assignReplicas(slices.Concat(to, n.Removing))
 	// Adding keeps the replicas that an earlier, unfinished reassignment has added, so that a cancellation restores the
 	// original replicas.
 	n.Adding = minus(n.Replicas, minus(p.Replicas, p.Adding))
@@ -182,7 +188,7 @@ func (d *decision) maybeCompleteReassignment(t *Topic, p *Partition) *Partition 
 //   - Completing it does not shrink the ISR below min.insync.replicas (capped at the number of target replicas).
 //     Acknowledged records would be on fewer brokers than promised, and produce requests would be rejected. Kafka does
 //     not have this condition.
-func (p *Partition) reassigned(active func(int32) bool, minISR int) *Partition {
+func (p *Partition) reassigned(active func(int32) bool, minISR minisr.Setting) *Partition {
 	if !p.Moving() || p.removesProtector() {
 		return nil
 	}
@@ -192,7 +198,7 @@ func (p *Partition) reassigned(active func(int32) bool, minISR int) *Partition {
 			return nil
 		}
 	}
-	if n := p.withReplicas(targets, active); n.Leader != NoLeader && len(n.ISR) >= min(len(p.ISR), len(targets), minISR) {
+	if n := p.withReplicas(targets, active); n.Leader != NoLeader && len(n.ISR) >= min(len(p.ISR), len(targets), p.MinISR(minISR)) {
 		return n
 	}
 	return nil

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/minisr"
 )
 
 // Every stop is clean. Brokers also stop again before the others have started, and the controller may start long before them. The brokers
@@ -13,7 +15,7 @@ import (
 func TestCleanStopsAndStartsInAnyOrderKeepAllRecords(t *testing.T) {
 	for seed := range uint64(1000) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		defaults := Defaults{MinInSyncReplicas: 1 + r.IntN(2), ReturnWait: time.Hour}
+		defaults := Defaults{MinInSyncReplicas: minisr.Setting(1 + r.IntN(2)), ReturnWait: time.Hour}
 		factor, elr := 2+r.IntN(2), r.IntN(4) > 0
 		s := newSite(t, defaults, elr, shuffledIDs(r, factor)...)
 		restart, claims := s.restart, seed%2 == 1

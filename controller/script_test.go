@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -40,7 +41,7 @@ type script struct {
 }
 
 func newScript() *script {
-	return &script{image: NewImage(), machine: NewMachine(NewImage(), Defaults{NumPartitions: 2, ReplicationFactor: 1}),
+	return &script{image: NewImage(), machine: NewMachine(NewImage(), Defaults{NumPartitions: 2, ReplicationFactor: 1, MinInSyncReplicas: 1}),
 		now: time.Unix(1_700_000_000, 0), timers: map[string]time.Time{}}
 }
 
@@ -68,6 +69,15 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		return fmt.Sprintln(s.image.Features(), "epoch", s.image.FeaturesEpoch())
 	case "topics":
 		return s.topics()
+	case "min-isr":
+		return s.minISRs()
+	case "end-growth":
+		return s.step(t, EndGrowth{Topic: strArg(d, "topic")})
+	case "previous-release-cluster":
+		return s.apply(t, machine.Result[Event]{Records: []Event{
+			&ClusterCreated{ClusterID: "AQIDAAAAAAAAAAAAAAAAAA"}, minISRChange(BrokerConfig, "", 1),
+			&FeatureChanged{Name: EligibleReplicas, Level: 1, Epoch: 1}, &FeatureChanged{Name: StreambusVersion, Level: MinISRLevel - 1, Epoch: 2},
+		}})
 	case "brokers":
 		return s.brokers()
 	case "security":
@@ -86,6 +96,17 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	}
 	d.Fatalf(t, "unknown command %s", d.Cmd)
 	return ""
+}
+
+// minISRs prints the effective minimum ISR of each partition, as another node computes it.
+func (s *script) minISRs() string {
+	var out strings.Builder
+	for t := range s.image.Topics() {
+		for _, p := range t.Partitions {
+			fmt.Fprintf(&out, "%s-%d: min=%d replicas=%v isr=%v learners=%v\n", t.Name, p.ID, p.MinISR(s.machine.defaults.minISR(s.image, t.Name)), p.Replicas, p.ISR, p.Learners)
+		}
+	}
+	return out.String()
 }
 
 func (s *script) step(t *testing.T, c Command) string {
@@ -408,12 +429,13 @@ func scriptDefaults(t *testing.T, d *datadriven.TestData) Defaults {
 	defaults := Defaults{
 		TokenCheckInterval: time.Duration(intArg(t, d, "token-check", 0)) * time.Second,
 		NumPartitions:      int32(intArg(t, d, "partitions", 1)), ReplicationFactor: int16(intArg(t, d, "factor", 1)),
-		MinInSyncReplicas: intArg(t, d, "min-isr", 1), UncleanElection: d.HasArg("unclean"),
+		MinInSyncReplicas: minisr.Setting(intArg(t, d, "min-isr", 1)), UncleanElection: d.HasArg("unclean"),
 		RebalanceInterval: time.Duration(intArg(t, d, "rebalance", 0)) * time.Second,
 	}
 	if value := strArg(d, "retention"); value != "" {
 		defaults.TopicPolicy = map[string]string{"log.retention.ms": value}
 	}
+	defaults.InternalMinISR = map[string]minisr.Setting{kafkaproto.ShareGroupsTopic: minisr.Setting(intArg(t, d, "share-min-isr", 0))}
 	if n := intArg(t, d, "internal", 0); n > 0 {
 		defaults.InternalReplicas = map[string]int16{"__consumer_offsets": int16(n)}
 	}

@@ -112,7 +112,7 @@ func (d *decision) takeOver(c TakeOver) error {
 		d.scheduleOwedChanges(owedChangesDelay)
 	}
 	d.scheduleTokenRemoval(d.defaults.TokenCheckInterval)
-	return nil
+	return d.applyMinISRChange()
 }
 
 // sessionTimer fences the brokers whose sessions have expired, like Kafka's maybeFenceOneStaleBroker, but all in one

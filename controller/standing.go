@@ -232,7 +232,7 @@ func (c *logComparison) outage(d Defaults, rules topicRules) Outage {
 		}
 	case c.best == standingRestored:
 		o = Outage{Reason: AwaitsAllLogs, Awaited: candidates}
-		if len(lost) >= min(rules.minISR, len(p.Replicas)) { // otherwise one of the others has each committed record
+		if len(lost) >= p.MinISR(rules.minISR) { // otherwise one of the others has each committed record
 			o.Lost = lost
 		}
 	default:
@@ -276,10 +276,10 @@ func (d Defaults) trustsCrashedReplicas(img *Image) bool {
 // trustedAlone reports whether a crashed candidate may lead while other candidates are down. There are two cases:
 //
 //   - With TrustCrashedReplicas, the operator has ruled out disk rollbacks.
-//   - With min.insync.replicas=1 or without the ELR feature, an ISR shrinks to a sole candidate, which would be
+//   - With a minimum ISR of 1 or without the ELR feature, an ISR shrinks to a sole candidate, which would be
 //     trusted. A suspension (silent_brokers.go) keeps more candidates, but must not make the partition less available.
 //     So the member that would have been left, which it records as the last known leader, is still trusted.
 func (c *logComparison) trustedAlone(d Defaults, rules topicRules, broker int32) bool {
-	shrinksToOne := rules.minISR == 1 || c.img.Features()[EligibleReplicas] == 0
+	shrinksToOne := c.partition.MinISR(rules.minISR) == 1 || c.img.Features()[EligibleReplicas] == 0
 	return d.trustsCrashedReplicas(c.img) || shrinksToOne && slices.Contains(c.partition.LastKnownELR, broker)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -204,7 +205,7 @@ func TestRestartOfTheWholeClusterElectsTheLastLeadersLog(t *testing.T) {
 	for seed := range uint64(1000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		defaults := returnsInTime
-		defaults.MinInSyncReplicas = 1 + r.IntN(3)
+		defaults.MinInSyncReplicas = minisr.Setting(1 + r.IntN(3))
 		factor := []int{2, 3, 3, 4}[r.IntN(4)]
 		s := newSite(t, defaults, r.IntN(4) > 0, shuffledIDs(r, factor)...)
 		s.history = append(s.history, fmt.Sprintf("seed %d: %+v", seed, defaults))
@@ -258,7 +259,7 @@ func TestSurvivingReplicaWinsWithoutSyncs(t *testing.T) {
 	for seed := range uint64(1000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		defaults := returnsInTime
-		defaults.MinInSyncReplicas = 1 + r.IntN(2)
+		defaults.MinInSyncReplicas = minisr.Setting(1 + r.IntN(2))
 		s := newSite(t, defaults, r.IntN(4) > 0, shuffledIDs(r, 3)...)
 		s.history = append(s.history, fmt.Sprintf("seed %d: %+v", seed, defaults))
 		survivor, knowsIt := int32(1+r.IntN(3)), r.IntN(2) == 0
@@ -281,7 +282,7 @@ func TestLongestLogWinsAfterAMetadataRestore(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		s := newSite(t, Defaults{MinInSyncReplicas: 1 + r.IntN(2)}, r.IntN(4) > 0, 1, 2, 3)
+		s := newSite(t, Defaults{MinInSyncReplicas: minisr.Setting(1 + r.IntN(2))}, r.IntN(4) > 0, 1, 2, 3)
 		s.kill(shuffledIDs(r, 3)[:r.IntN(3)]...)
 		image, err := s.machine.Image().Restored(RestoreOptions{})
 		if err != nil {

@@ -105,6 +105,7 @@ var commandCodecs = []commandCodec{
 	codecOf[ReportOfflineReplicas, none](func(c *coder, v *ReportOfflineReplicas) { (*ReportSlowReplicas)(v).code(c) }, nil),
 	codecOf[DismissLosses, none](func(c *coder, v *DismissLosses) { v.code(c) }, nil),
 	codecOf(func(c *coder, v *UpdateClaims) { v.code(c) }, func(c *coder, v *[]kafkaproto.TopicPartition) { sliceOf(c, v, codeTopicPartition) }),
+	codecOf[EndGrowth, none](func(c *coder, v *EndGrowth) { c.str(&v.Topic) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -194,6 +195,8 @@ func commandKind(c Command) uint64 {
 		return 41
 	case UpdateClaims:
 		return 42
+	case EndGrowth:
+		return 43
 	}
 	return 0
 }

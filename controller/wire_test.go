@@ -29,6 +29,8 @@ var exchanges = []struct {
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerResult{Epoch: 8}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerResult{Epoch: 8}},
 	{AlterPartition{Partitions: []AlterPartitionRow{{}, {Protectors: []int32{1, 2, 3}}}}, []AlterPartitionResult{{Partition: &Partition{Protectors: []int32{1, 2, 3}}}}},
+	{AlterPartition{Partitions: []AlterPartitionRow{{}}}, []AlterPartitionResult{{Partition: &Partition{Learners: []int32{2}}}, {Partition: &Partition{HadFullISR: true}}, {Partition: &Partition{}}}},
+	{EndGrowth{Topic: "t"}, nil},
 	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, HighWatermark: 7, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
 	{PreviewUncleanElections{Partitions: []kafkaproto.TopicPartition{{Partition: 2}}}, []ElectionPreview{{Leader: 3}, {Leader: NoLeader, Pending: true}}},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},

@@ -120,16 +120,44 @@ func codeAlterPartition(c *coder, v *AlterPartition) {
 func codeAlterPartitionResult(c *coder, v *[]AlterPartitionResult) {
 	sliceOf(c, v, func(c *coder, a *AlterPartitionResult) {
 		codeTopicPartition(c, &a.ID)
-		present := a.Partition != nil
-		c.bool(&present)
-		if present && c.reading {
-			a.Partition = &Partition{}
-		}
-		if present {
-			codePartition(c, a.Partition)
-		}
+		codeDecidedPartition(c, &a.Partition)
 		codeError(c, &a.Err)
 	})
+}
+
+// The forms of the partition in an AlterPartitionResult.
+const (
+	partitionAbsent uint64 = iota
+	partitionInCommandVersion
+	partitionWithISRHistory
+)
+
+// codeDecidedPartition lets the controller choose the version. A leader ignores the metadata of a partition epoch that it knows from a
+// result, so the result must have the ISR history even if the leader has not yet seen the feature level that enables it.
+func codeDecidedPartition(c *coder, p **Partition) {
+	form := partitionAbsent
+	if *p != nil {
+		form = partitionInCommandVersion
+		if (*p).hasISRHistory() {
+			form = partitionWithISRHistory
+		}
+	}
+	c.uvarint(&form)
+	if form > partitionWithISRHistory {
+		c.fail("form of a partition")
+	}
+	if form == partitionAbsent || c.err != nil {
+		return
+	}
+	if c.reading {
+		*p = &Partition{}
+	}
+	version := c.version
+	if form == partitionWithISRHistory {
+		c.version = isrHistoryVersion
+	}
+	codePartition(c, *p)
+	c.version = version
 }
 
 func codeAlterReassignments(c *coder, v *AlterReassignments) {

@@ -56,7 +56,7 @@ func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defau
 	for t := range u.Image.Topics() {
 		minISR := rulesOf(u.Image, defaults, t).minISR
 		for _, p := range t.Partitions {
-			if sessions[p.Leader].confirmed.IsZero() || len(p.ISR) < min(minISR, len(p.Replicas)) {
+			if sessions[p.Leader].confirmed.IsZero() || p.underMinISR(minISR) {
 				continue
 			}
 			for _, r := range p.Replicas {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -16,8 +17,9 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	if c.All || len(c.Brokers) > 0 {
 		n.settings.budget.deriveDefaults(n.o.Config, len(slices.Collect(next.Brokers())))
 	}
-	if len(c.Brokers) > 0 || c.ConfigsOf(controller.BrokerConfig) { // some clients create their topics with the value in DescribeConfigs
+	if len(c.Brokers) > 0 || c.Features || c.ConfigsOf(controller.BrokerConfig) { // some clients create their topics with the value in DescribeConfigs
 		n.o.Config.SetDerivedDefault("default.replication.factor", int(next.DefaultReplicas()))
+		n.o.Config.SetDerivedDefault(minisr.Key, next.DefaultMinISR())
 	}
 	if !c.ConfigsOf(controller.BrokerConfig) {
 		return

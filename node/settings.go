@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/controller/topicconfig"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -56,17 +57,14 @@ func readSettings(c *config.Config) (settings, error) {
 		allowEmptyMetadata: c.Bool("unsafe.allow.empty.metadata"),
 		defaults: controller.Defaults{
 			NumPartitions:        int32(c.Int("num.partitions")),
-			MinInSyncReplicas:    c.Int("min.insync.replicas"),
+			MinInSyncReplicas:    minISRProperty(c, minisr.Key),
 			UncleanElection:      c.Bool("unclean.leader.election.enable"),
 			TrustCrashedReplicas: c.Bool(controller.TrustCrashedReplicas),
 			ReturnWait:           c.Duration("leader.election.return.wait.ms"),
 			SessionTimeout:       c.Duration("broker.session.timeout.ms"),
 			InternalReplicas:     internalReplicas(c),
 			TopicPolicy:          c.TopicPolicy(),
-			InternalMinISR: map[string]int{
-				kafkaproto.TransactionsTopic: c.Int("transaction.state.log.min.isr"),
-				kafkaproto.ShareGroupsTopic:  c.Int("share.coordinator.state.topic.min.isr"),
-			},
+			InternalMinISR:       internalMinISR(c),
 
 			TokenCheckInterval: c.Duration("delegation.token.expiry.check.interval.ms"),
 		},
@@ -251,6 +249,21 @@ func cleanerSettings(c *config.Config, b *budget) (interval time.Duration, mapBy
 		bytesPerSecond = max(int64(rate), 1)
 	}
 	return max(c.Duration("log.cleaner.backoff.ms"), time.Millisecond), b.cleanerBytes(c), bytesPerSecond
+}
+
+func minISRProperty(c *config.Config, key string) minisr.Setting {
+	if c.Origin(key) == config.OriginDefault {
+		return minisr.Unset
+	}
+	return minisr.Setting(c.Int(key))
+}
+
+func internalMinISR(c *config.Config) map[string]minisr.Setting {
+	settings := map[string]minisr.Setting{}
+	for topic, key := range controller.InternalMinISRKeys {
+		settings[topic] = minISRProperty(c, key)
+	}
+	return settings
 }
 
 // internalReplicas returns the replication factors that the internal topics grow to as brokers join. It omits topics

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
 )
 
 // maxLoggedNames limits the topics or partitions that one log line lists.
@@ -32,7 +33,7 @@ func newOverrideWarnings(log *slog.Logger, c *config.Config) *overrideWarnings {
 }
 
 func (w *overrideWarnings) apply(image *controller.Image, c controller.Changes) {
-	if !c.ConfigsOf(controller.BrokerConfig) {
+	if !c.ConfigsOf(controller.BrokerConfig) && !c.Features {
 		return
 	}
 	for _, e := range w.static {
@@ -41,6 +42,10 @@ func (w *overrideWarnings) apply(image *controller.Image, c controller.Changes) 
 		if !set {
 			scope = "--default"
 			value, set = image.Config(controller.BrokerConfig, "")[e.Name]
+		}
+		if !set && e.Name == minisr.Key && image.IgnoresMinISRProperty() {
+			value = "default"
+			set = true
 		}
 		if !set || value == e.Value {
 			delete(w.logged, e.Name)
@@ -65,7 +70,7 @@ func warnOfLowDurability(log *slog.Logger, image *controller.Image, d controller
 		if factor == 1 && brokers > 1 {
 			single = append(single, t.Name)
 		}
-		want := d.InternalMinISR[t.Name]
+		want := int(d.InternalMinISR[t.Name])
 		if want < 2 || factor < want {
 			continue
 		}

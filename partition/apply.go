@@ -74,6 +74,7 @@ func inheritedSettings(c *config.Config, image *controller.Image) []string {
 	values := []string{
 		image.BackStep(), strconv.FormatBool(image.GoingBack()), strconv.FormatBool(image.Features()[controller.StreambusVersion] >= controller.FlushPolicyLevel),
 		strconv.FormatBool(canPack(image)),
+		strconv.Itoa(int(image.MinISR("", c))), strconv.Itoa(int(image.MinISR(kafkaproto.TransactionsTopic, c))), // each kind of topic
 	}
 	for _, k := range config.Keys() {
 		if k.Scope == config.TopicScope {
@@ -226,6 +227,7 @@ func (s *applyStep) settings(t *controller.Topic, old *hostedTopic) *topicSettin
 		return old.settings
 	}
 	settings := s.newSettings(t.Name)
+	settings.rules.MinInSync = s.next.MinISR(t.Name, s.m.config)
 	settings.generation = s.next.Generation(t.ID)
 	if settings.disklessUntil = s.next.DisklessDisabledIn(t.ID); settings.disklessUntil > 0 {
 		settings.log.References = true

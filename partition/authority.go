@@ -127,7 +127,7 @@ func (a *authorityChecker) evaluate(p *Partition) replication.Authority {
 			return replication.Silent
 		}
 	}, func() bool { return a.quorumStopped != nil && a.quorumStopped() })
-	if authority == replication.Confirmed && !followed && p.topic.Load().rules.MinInSync > 1 {
+	if authority == replication.Confirmed && !followed && p.leader.MinInSync() > 1 {
 		// The leader is alone in its ISR and below the minimum, so an eligible leader replica can have replaced it cleanly.
 		return replication.Unconfirmed
 	}

@@ -87,7 +87,7 @@ func TestAlteredTopicConfigsReachTheLogAndTheRules(t *testing.T) {
 		if start := p.Status().Start; start != 0 {
 			t.Errorf("a compacted topic starts at %d", start)
 		}
-		if c := p.topic.Load().config; !c.CleanupCompact || c.CleanupDelete || c.MinInSyncReplicas != 2 {
+		if c := p.topic.Load().config; !c.CleanupCompact || c.CleanupDelete || p.topic.Load().rules.MinInSync != 2 {
 			t.Errorf("%+v", c)
 		}
 		n.happen(setConfigs("t", "cleanup.policy", "compact,delete")...)

@@ -35,7 +35,7 @@ type isrState struct {
 
 func decidedOf(p *controller.Partition) replication.Decided {
 	return replication.Decided{
-		Assignment:     replication.Assignment{Epoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR},
+		Assignment:     replication.Assignment{Epoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, History: p.ISRHistory()},
 		PartitionEpoch: p.PartitionEpoch,
 		Protectors:     p.Protectors,
 	}
@@ -68,7 +68,7 @@ func (p *Partition) applyDecision(d replication.Decided) bool {
 // Otherwise a replica that has just joined the ISR would not count for the high watermark between the two calls.
 func (s *isrState) applyISR() bool {
 	p := s.p
-	highChanged := p.leader.Assign(replication.Assignment{Epoch: p.leader.Epoch(), Replicas: s.replicas, ISR: s.isr.Members()})
+	highChanged := p.leader.Assign(s.isr.Assignment())
 	return p.leader.CountToo(s.isr.CountedToo(s.view(p.manager.runningTime()))) || highChanged
 }
 
@@ -79,7 +79,7 @@ func (s *isrState) view(now time.Time) replication.View {
 	return replication.View{
 		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.writtenEnd, EpochStart: p.leader.EpochStart(),
 		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(s.replicas),
-		MinInSync: rules.MinInSync, Slow: p.manager.slowReplicasOf(p.id),
+		MinInSync: p.leader.MinInSync(), Slow: p.manager.slowReplicasOf(p.id),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/internal/system/monotime"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore/tier/remotelog"
@@ -82,7 +83,7 @@ func (m *Manager) Summary() Summary {
 	return s
 }
 
-func (s *Summary) addLeader(p *controller.Partition, minInSync int) {
+func (s *Summary) addLeader(p *controller.Partition, minInSync minisr.Setting) {
 	s.Leaders++
 	if len(p.Adding)+len(p.Removing) > 0 {
 		s.Reassigning++
@@ -90,7 +91,7 @@ func (s *Summary) addLeader(p *controller.Partition, minInSync int) {
 	if len(p.ISR) < len(p.Replicas)-len(p.Adding) {
 		s.UnderReplicated++
 	}
-	switch cmp.Compare(len(p.ISR), min(minInSync, len(p.Replicas))) {
+	switch cmp.Compare(len(p.ISR), p.MinISR(minInSync)) {
 	case -1:
 		s.UnderMinISR++
 	case 0:

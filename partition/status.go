@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition/internal/ackclaim"
 	"github.com/streambus/streambus/partition/internal/cleanup"
@@ -40,7 +41,7 @@ func (p *Partition) Status() Status {
 type Bounds struct {
 	Start, HighWatermark kafkaproto.Offset
 	End                  kafkaproto.Offset // log end offset
-	MinInSync            int               // min.insync.replicas
+	MinInSync            minisr.Setting    // of the topic
 	Delayed              bool              // the topic has a delivery delay
 	Waiting              int64             // offsets below HighWatermark that are not due yet
 	CatchingUp           bool              // the high watermark of this new leader may still be below its predecessor's (KIP-207)

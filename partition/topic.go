@@ -72,7 +72,7 @@ func newTopicSettings(name string, broker *config.Config, overrides map[string]s
 	t.log.Policy = logFlushPolicy(policy)
 	t.log.FlushInterval = interval
 	t.adaptive = policy == adaptivePolicy
-	t.rules = replication.Rules{Durable: durable(t.log.Policy), MinInSync: c.MinInSyncReplicas}
+	t.rules = replication.Rules{Durable: durable(t.log.Policy)}
 	t.batches = validate.NewRules(&c, t.logAppendTime)
 	return t, err
 }

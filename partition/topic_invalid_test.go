@@ -15,7 +15,7 @@ func TestInvalidConfigLeavesTheOthersInEffect(t *testing.T) {
 	for key, value := range map[string]string{"remote.storage.enable": "true", "of.a.later.release": "1", "segment.bytes": "many"} {
 		overrides := map[string]string{key: value, "retention.ms": "31536000000", "min.insync.replicas": "3", "remote.log.delete.on.disable": "true"}
 		got, err := newTopicSettings("orders", broker, overrides)
-		if err == nil || got.log.RetentionTime != 365*24*time.Hour || got.rules.MinInSync != 3 || got.log.Tiered {
+		if err == nil || got.log.RetentionTime != 365*24*time.Hour || got.config.MinInSyncReplicas != 3 || got.log.Tiered {
 			t.Errorf("%s: error %v, log %+v, rules %+v", key, err, got.log, got.rules)
 		}
 		if got.log.Compact || got.config.Tiering.DeleteOnDisable {

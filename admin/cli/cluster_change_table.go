@@ -16,7 +16,8 @@ func WriteDrained(w io.Writer, d *operations.Drained) error {
 			return err
 		}
 	}
-	text := fmt.Sprintf("node %d has no replicas and will get none until you run: streambus cluster undrain %d", d.Node, d.Node)
+	text := fmt.Sprintf("node %d has no replicas and will get none until you run: streambus cluster undrain %d\n"+
+		"if it is a voter, demote it before you stop it for good: streambus cluster remove-voter %d", d.Node, d.Node, d.Node)
 	switch {
 	case d.DryRun && d.ForRestart:
 		text = fmt.Sprintf("node %d would give up leadership of its partitions", d.Node)

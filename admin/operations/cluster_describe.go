@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/topicreplicas"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -211,18 +213,26 @@ func (c *ClusterDescription) checkPartitions(ctx context.Context, client *kgo.Cl
 		c.Totals.Topics++
 	}
 	minISR, err := c.minISRs(ctx, client)
-	c.classifyUnhealthy(minISR)
+	var replication map[string]topicreplicas.Topic
+	if ids := c.liveBrokers(); err == nil && len(minISR) > 0 && brokerSupportsAPI(ctx, client, ids[0], int16(extension.DescribeReplication.API)) {
+		replication, err = describeReplication(ctx, client.Broker(int(ids[0])))
+	}
+	c.classifyUnhealthy(minISR, replication)
 	if err != nil {
 		return fmt.Errorf("describe cluster: %s: %w", minISRKey, err)
 	}
 	return nil
 }
 
-// classifyUnhealthy sets the problems of each unhealthy partition, and adds them to the totals.
-func (c *ClusterDescription) classifyUnhealthy(minISR map[string]int) {
+// classifyUnhealthy sets the problems of each unhealthy partition, and adds them to the totals. A partition's effective minimum takes
+// precedence over its topic's config.
+func (c *ClusterDescription) classifyUnhealthy(minISR map[string]int, replication map[string]topicreplicas.Topic) {
 	for i := range c.Troubled {
 		p := &c.Troubled[i]
 		p.MinISR = minISR[p.Topic]
+		if effective := replication[p.Topic].MinISR; p.MinISR > 0 && int(p.Partition) < len(effective) {
+			p.MinISR = effective[p.Partition]
+		}
 		p.Troubles = p.problems()
 		for _, t := range p.Troubles {
 			*c.Totals.Counter(t)++

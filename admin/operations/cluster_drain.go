@@ -45,8 +45,8 @@ func SummarizeNames(names []string) string {
 }
 
 // Drain moves all replicas, or only leadership, off a broker, and waits for completion. The cluster keeps the broker marked as drained
-// until Undrain. If some partitions have no eligible broker, nothing changes, and the error names them. Calling Drain again resumes an
-// interrupted drain.
+// until Undrain. A growing topic loses a replica that no other broker can take. If other partitions have no eligible broker,
+// nothing changes, and the error names them. Calling Drain again resumes an interrupted drain.
 func Drain(ctx context.Context, t Target, o DrainOptions) (*Drained, error) {
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {
@@ -114,6 +114,13 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	if err := d.checkTopicAccess(ctx, c, dirs[d.Node]); err != nil {
 		return nil, err
 	}
+	replication, err := describeReplication(ctx, d.client)
+	if err != nil {
+		return nil, err
+	}
+	for j, p := range c.Partitions {
+		c.Partitions[j].Growing = replication[p.Topic].Growing
+	}
 	c.Brokers[i].Drained = true
 	plan, stuck := balance.Plan(c, balance.Drained)
 	// Replicas on other drained brokers are left to the commands that drain those brokers.
@@ -127,7 +134,7 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	}
 	if len(names) > 0 {
 		slices.Sort(topics)
-		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s",
+		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s. Add or start a broker, or lower their replication factor",
 			SummarizeNames(slices.Compact(topics)), SummarizeNames(names))
 	}
 	if d.o.Planned != nil {

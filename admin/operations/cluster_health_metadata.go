@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/minisr"
 )
 
 // metadataSnapshot builds the input of the health model with Kafka's requests alone. The first step of a rolling upgrade depends on it.
@@ -84,9 +85,11 @@ func (c *ClusterDescription) replicationState(ctx context.Context, client *kgo.C
 		return nil, fmt.Errorf("read %s: %w", minISRKey, err)
 	}
 	for i := range topics {
-		if topics[i].MinISR, err = strconv.Atoi(configs[topics[i].Name][minISRKey]); err != nil {
+		n, err := strconv.Atoi(configs[topics[i].Name][minISRKey])
+		if err != nil {
 			return nil, fmt.Errorf("read %s of topic %s: %w", minISRKey, topics[i].Name, err)
 		}
+		topics[i].MinISR = minisr.Setting(n)
 	}
 	return topics, nil
 }

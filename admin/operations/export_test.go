@@ -24,7 +24,9 @@ var (
 
 func (c *ClusterDescription) AddControllers() { c.addControllers() }
 
-func (c *ClusterDescription) ClassifyUnhealthy(minISR map[string]int) { c.classifyUnhealthy(minISR) }
+func (c *ClusterDescription) ClassifyUnhealthy(minISR map[string]int) {
+	c.classifyUnhealthy(minISR, nil)
+}
 
 func (c *ClusterDescription) Count(topic string, p *kmsg.MetadataResponseTopicPartition) {
 	c.count(topic, p)

@@ -134,8 +134,8 @@ func (o *AlterTopicAndReplicasOptions) execute(ctx context.Context, client *kgo.
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	if plan.ReplicationFactor > 0 && len(plan.Moves) == 0 {
-		if err := confirmReplicas(ctx, client, o.Name, plan.firstReplicas); err != nil {
+	if plan.ReplicationFactor > 0 {
+		if err := endGrowth(ctx, client, plan); err != nil {
 			return failed(err)
 		}
 	}

@@ -8,8 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller/balance"
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/extension/topicreplicas"
 )
 
 // planReplicationFactor returns the reassignments that give a topic a replication factor. They include those already in progress, so
@@ -36,10 +39,32 @@ func planReplicationFactor(ctx context.Context, client *kgo.Client, topic string
 	return list, nil
 }
 
-// confirmReplicas assigns partition 0 the replicas that it has. That keeps a topic that was created without a replication factor from growing.
-func confirmReplicas(ctx context.Context, client *kgo.Client, topic string, replicas []int32) error {
+// endGrowth makes a topic that was created without a replication factor keep the one that plan has given it.
+func endGrowth(ctx context.Context, client *kgo.Client, plan *AlteredTopicAndReplicas) error {
+	err := extension.EndGrowth.Do(ctx, client, topicreplicas.EndGrowth{Topic: plan.Name}, &struct{}{})
+	if !errors.Is(err, extension.EndGrowth.ErrUnsupported) {
+		return err
+	}
+	if len(plan.Moves) > 0 {
+		return nil
+	}
+	// Release 0.10.0 ends the growth at any reassignment that does not move a replica. Apache Kafka ignores this one.
 	var req kadm.AlterPartitionAssignmentsReq
-	req.Assign(topic, 0, replicas)
+	req.Assign(plan.Name, 0, plan.firstReplicas)
 	responses, err := kadm.NewClient(client).AlterPartitionAssignments(ctx, req)
 	return errors.Join(err, responses.Error())
+}
+
+// describeReplication returns the topics by name. It returns none for a cluster that lacks the call, in which Kafka's rules apply.
+func describeReplication(ctx context.Context, to kmsg.Requestor) (map[string]topicreplicas.Topic, error) {
+	var d topicreplicas.Description
+	err := extension.DescribeReplication.Do(ctx, to, struct{}{}, &d)
+	if err != nil && !errors.Is(err, extension.DescribeReplication.ErrUnsupported) {
+		return nil, fmt.Errorf("describe replication: %w", err)
+	}
+	topics := make(map[string]topicreplicas.Topic, len(d.Topics))
+	for _, t := range d.Topics {
+		topics[t.Name] = t
+	}
+	return topics, nil
 }

@@ -61,7 +61,7 @@ func (p *partitionState) earliestOffset() int64 {
 func (p *partitionState) offlineOn(node int32) bool { return p.Offline && p.of.Leader == node }
 
 // minISR is how many replicas must be in sync for writes with acks=all.
-func (p *partitionState) minISR() int { return min(p.MinInSync, len(p.of.Replicas)) }
+func (p *partitionState) minISR() int { return p.of.MinISR(p.MinInSync) }
 
 // exporterRows are the metrics of a partition. summed marks those that make sense as a sum.
 var exporterRows = []struct {

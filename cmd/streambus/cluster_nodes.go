@@ -39,7 +39,8 @@ func newClusterRemove(a *app) *cobra.Command {
 		Use:   "remove NODE",
 		Short: "Unregister a decommissioned node",
 		Long: `Removes a node from the metadata quorum and unregisters it. The node must be stopped and have no replicas. If it is
-restarted, it rejoins the cluster.`,
+restarted, it rejoins the cluster. Demote a voter with "streambus cluster remove-voter" before you stop it, because the
+other voters may have no majority without it.`,
 		Example: `  streambus cluster remove 4`,
 	}, operations.RemoveNode)
 }

@@ -65,8 +65,8 @@ func newClusterDrain(a *app) *cobra.Command {
 		Long: `Reassigns all replicas of a node and waits for completion. The node gets no new replicas until "streambus cluster
 undrain". With --for-restart, only leadership moves, so that the node can be restarted without disrupting clients.
 
-If too few nodes or racks would remain, nothing moves and the affected topics are listed. If the command is interrupted,
-run it again to resume.`,
+A topic that has grown with the cluster loses the replica if no other node can take it. For other topics, if too few nodes
+or racks would remain, nothing moves and they are listed. If the command is interrupted, run it again to resume.`,
 		Example: `  streambus cluster drain 3 --dry-run
   streambus cluster drain 3 --bytes-per-second 50000000
   streambus cluster drain 3 --for-restart`,

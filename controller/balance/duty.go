@@ -18,7 +18,8 @@ func (s *state) replaceDead() {
 	}
 }
 
-// emptyDrained takes all replicas from drained brokers. It leaves one that would not find a broker on as good a rack.
+// emptyDrained takes all replicas from drained brokers. It leaves one that would not find a broker on as good a rack. A growing
+// topic loses the replica if no broker is left for it.
 func (s *state) emptyDrained() {
 	for _, p := range s.parts {
 		if p.Moving {
@@ -46,6 +47,9 @@ func (s *state) leave(p *part, b *broker, goal Goal, reason string, may func(*br
 		why = "it has no leader to copy from"
 	case to == nil && s.target(p, b.ID, func(*broker) bool { return true }) != nil:
 		why = "every other eligible broker is on a rack that already has a replica"
+	case to == nil && goal == Drained && p.Growing && s.mayShrink(p):
+		s.drop(p, b, goal, reason+", and no other broker lacks a replica")
+		return
 	case to == nil:
 		why = "every other eligible broker already has a replica"
 	default:
@@ -53,6 +57,13 @@ func (s *state) leave(p *part, b *broker, goal Goal, reason string, may func(*br
 		return
 	}
 	s.stuck = append(s.stuck, Stuck{Topic: p.Topic, Partition: p.Number, Broker: b.ID, Reason: why})
+}
+
+// mayShrink reports whether p has a replica on a running broker that stays, and on every broker that could take one. A broker that is only
+// down counts, so that an outage during a drain does not cost a replica.
+func (s *state) mayShrink(p *part) bool {
+	lacksReplica := func(b *broker) bool { return !b.Dead && !b.Drained && !b.Cordoned && !slices.Contains(p.on, b) }
+	return slices.ContainsFunc(p.on, (*broker).counts) && !slices.ContainsFunc(s.order, lacksReplica)
 }
 
 // spreadOverRacks moves one of two replicas that share a rack where there is a rack without any.

@@ -47,6 +47,8 @@ type Partition struct {
 	Internal   bool
 	Leaderless bool // nobody leads it, so nobody can copy it
 	Moving     bool // only the goal Live changes where it goes
+	// Growing says that the topic's number of replicas follows the number of brokers. A drain lowers it if it has to.
+	Growing bool
 	// Pinned says that it has been moved a short time ago. The goals Disks and Even leave it where it is.
 	Pinned bool
 }

@@ -73,7 +73,7 @@ func parse(t *testing.T, text string) (c Cluster) {
 				Drained: has("drained"), Cordoned: has("cordoned"), NoLeaders: has("no-leaders"), Size: mib("size"), Used: mib("used")})
 			continue
 		}
-		p := Partition{Topic: words[0], Bytes: mib("bytes"), Internal: has("internal"), Moving: has("moving"), Pinned: has("pinned"), Leaderless: has("leaderless")}
+		p := Partition{Topic: words[0], Bytes: mib("bytes"), Internal: has("internal"), Moving: has("moving"), Pinned: has("pinned"), Leaderless: has("leaderless"), Growing: has("growing")}
 		for id := range strings.SplitSeq(values["on"], ",") {
 			p.Replicas = append(p.Replicas, int32(number(t, id)))
 		}

@@ -180,6 +180,23 @@ func (s *state) replace(p *part, from, to int32, goal Goal, reason string) {
 	p.because(goal, reason)
 }
 
+// drop removes the replica of p that is on b.
+func (s *state) drop(p *part, b *broker, goal Goal, reason string) {
+	s.changed = true
+	at := slices.Index(p.on, b)
+	p.now = slices.Delete(p.now, at, at+1)
+	p.on = slices.Delete(p.on, at, at+1)
+	i, _ := slices.BinarySearchFunc(b.parts, p, compareRanks)
+	b.parts = slices.Delete(b.parts, i, i+1)
+	b.bytes -= p.Bytes
+	b.Used -= p.Bytes
+	if at == 0 {
+		b.leaders--
+		p.on[0].leaders++
+	}
+	p.because(goal, reason)
+}
+
 // prefer makes a replica of p the preferred leader, in exchange with the one that is.
 func (s *state) prefer(p *part, id int32, reason string) {
 	s.changed = true

@@ -3,7 +3,7 @@ package config
 import "slices"
 
 // derivedKeys are the properties whose default a node derives from its resources or its cluster. Until it does, the table's default applies.
-var derivedKeys = []string{"default.replication.factor", "num.replica.fetchers", "max.incremental.fetch.session.cache.slots"}
+var derivedKeys = []string{"default.replication.factor", "min.insync.replicas", "num.replica.fetchers", "max.incremental.fetch.session.cache.slots"}
 
 // SetDerivedDefault replaces the default of one of derivedKeys. The methods that read or describe the property use it unless the property
 // is set. Any goroutine may call it. It panics for another name.

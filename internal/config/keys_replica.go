@@ -13,7 +13,7 @@ var replicaKeys = []Key{
 	{Name: "leader.imbalance.check.interval.seconds", Type: Long, Default: "300", Valid: atLeast(1), Meaning: Served,
 		Doc: "How often the controller checks for partitions not led by their preferred replica."},
 	{Name: "min.insync.replicas", Type: Int, Default: "1", Valid: atLeast(1), Update: ClusterWide, Meaning: Served,
-		Doc: "Minimum number of in-sync replicas for a write with acks=all."},
+		Doc: "Minimum number of in-sync replicas for a write with acks=all. Unless set, it is 2 for a partition that has had three replicas in sync, and otherwise 1."},
 	{Name: "num.replica.alter.log.dirs.threads", Type: Int, NoDefault: true, Meaning: Accepted,
 		Doc: "Threads that move partitions between directories."},
 	{Name: "num.replica.fetchers", Type: Int, Default: "1", Valid: atLeast(1), Update: ClusterWide, Meaning: Served,

@@ -86,7 +86,7 @@ var topicKeys = []Key{
 	{Name: "min.compaction.lag.ms", Type: Long, Default: "0", Valid: atLeast(0), Meaning: Served,
 		Doc: "Minimum time a record remains uncompacted."},
 	{Name: "min.insync.replicas", Type: Int, Default: "1", Valid: atLeast(1), Meaning: Served,
-		Doc: "Minimum number of in-sync replicas for a write with acks=all."},
+		Doc: "Minimum number of in-sync replicas for a write with acks=all. Unless set here or on the brokers, it is 2 for a partition that has had three replicas in sync, and otherwise 1."},
 	{Name: PackingKey, Type: Boolean, Default: "true", Meaning: Own,
 		Doc: "Whether the leader compresses uncompressed batches for storage and replication. Consumers receive the producer's bytes either way. Applies only with compression.type=producer and without retention.bytes."},
 	{Name: "preallocate", Type: Boolean, Default: "false", Meaning: Accepted,

@@ -9,7 +9,7 @@
 // late.go has the rule for a late copy of every other request between nodes. docs/HACKING.md explains how to add a call.
 //
 // The subpackages have the messages of features: aclexplain, backoffpage, clientlist, consistency, electionpreview, handover, icebergstatus,
-// keyqueues, keyrefresh and losses.
+// keyqueues, keyrefresh, losses and topicreplicas.
 package extension
 
 import (
@@ -42,7 +42,7 @@ type Call struct {
 // Calls lists every call.
 var Calls = []*Call{
 	Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, IcebergAlter, IcebergTakeOver,
-	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses, Clients, GroupDiagnosis, CoordinatorDiagnosis,
+	ElectionPreview, SyncLatency, RefreshKeys, PossibleLosses, Clients, GroupDiagnosis, CoordinatorDiagnosis, DescribeReplication, EndGrowth,
 }
 
 var (
@@ -141,6 +141,19 @@ var (
 		Name: "possible losses", API: kmsg.DescribeCluster, Tag: 10180, MaxRequestBytes: 320 << 10,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter},
 		ErrUnsupported: errors.New("the broker cannot list possible losses: it is Apache Kafka or an older release"),
+		Late:           fromClient,
+	}
+	// DescribeReplication carries an empty request, and returns a topicreplicas.Description. It omits the topics without DESCRIBE.
+	DescribeReplication = &Call{
+		Name: "describe replication", API: kmsg.DescribeCluster, Tag: 10260, MaxRequestBytes: 256, TopicACLs: true,
+		ErrUnsupported: errors.New("the broker cannot describe the replication of topics: it is Apache Kafka or an older release"),
+		Late:           readOnly,
+	}
+	// EndGrowth carries a topicreplicas.EndGrowth. It needs the same ACL as AlterPartitionReassignments.
+	EndGrowth = &Call{
+		Name: "end growth", API: kmsg.DescribeCluster, Tag: 10261, MaxRequestBytes: 1024,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter},
+		ErrUnsupported: errors.New("the broker cannot end a topic's growth: it is Apache Kafka or an older release"),
 		Late:           fromClient,
 	}
 	// Verify carries a consistency.Request from the command line. A repair needs ALTER.

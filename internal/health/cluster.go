@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/internal/minisr"
 )
 
 // NoNode stands for a missing controller or partition leader.
@@ -35,7 +37,7 @@ type Cluster struct {
 // Topic is the replication state of a topic.
 type Topic struct {
 	Name       string
-	MinISR     int
+	MinISR     minisr.Setting
 	Partitions []Partition
 	// NotAdaptive says why the topic has the flush policy adaptive, but always waits for syncs.
 	NotAdaptive string
@@ -47,6 +49,8 @@ type Topic struct {
 type Partition struct {
 	ID, Leader                      int32
 	Replicas, ISR, Adding, Removing []int32
+	// History is zero if the snapshot comes from Kafka's requests.
+	History minisr.History
 	// Unproven are the replicas of a leaderless partition that may lead only after a comparison with other replicas.
 	Unproven []int32
 	// Stale are those of them that are known to be older copies, such as restored snapshots, or have discarded corrupt records.
@@ -60,8 +64,8 @@ type Partition struct {
 	ReliedOn []int32
 }
 
-// minISR is capped by the replica count, as it is for producers.
-func (t *Topic) minISR(p *Partition) int { return max(1, min(t.MinISR, len(p.Replicas))) }
+// minISR is the minimum that producers meet.
+func (t *Topic) minISR(p *Partition) int { return t.MinISR.Effective(len(p.Replicas), p.History) }
 
 // outOfSync returns the replicas that are missing from the ISR, except those that a reassignment is adding.
 func (p *Partition) outOfSync() (ids []int32) {

@@ -334,7 +334,7 @@ func (fs *findings) checkPartitions(c *Cluster) {
 		}
 		fs.checkAwaitsController(c, nodes, suspended, t, p)
 		if len(p.ISR) < t.minISR(p) {
-			fs.add(underMinISR, t.partitionObject(p), "replicas %v, ISR %v, min.insync.replicas=%d", p.Replicas, p.ISR, t.MinISR)
+			fs.add(underMinISR, t.partitionObject(p), "replicas %v, ISR %v, min.insync.replicas=%d", p.Replicas, p.ISR, t.MinISR.Value(p.History))
 			fs.outage.attribute(underMinISR, p.outOfSync()...)
 		}
 		if missing := p.outOfSync(); len(missing) > 0 {

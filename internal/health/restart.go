@@ -92,7 +92,7 @@ func (fs *findings) checkRemainingISR(t *Topic, p *Partition, dependable map[int
 	switch required := t.minISR(p); {
 	case remaining >= required:
 	case remaining == len(p.Replicas)-1: // waiting would not help
-		fs.add(noRedundancy, t.partitionObject(p), "replicas %v, min.insync.replicas=%d", p.Replicas, t.MinISR)
+		fs.add(noRedundancy, t.partitionObject(p), "replicas %v, min.insync.replicas=%d", p.Replicas, t.MinISR.Value(p.History))
 	default:
 		fs.add(wouldLoseMinISR, t.partitionObject(p), "ISR %v would have %d working of %d required", p.ISR, remaining, required)
 	}

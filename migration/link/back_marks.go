@@ -42,7 +42,10 @@ func (s *source) createMarksTopic(ctx context.Context) error {
 	replicas := min(marksReplicas, len(slices.Collect(image.Brokers())))
 	configs := map[string]string{
 		"cleanup.policy": "compact", "segment.bytes": strconv.Itoa(16 << 20), "min.compaction.lag.ms": "0", "remote.storage.enable": "false",
-		"min.insync.replicas": strconv.Itoa(max(1, replicas-1)), "unclean.leader.election.enable": "false",
+		"unclean.leader.election.enable": "false",
+	}
+	if replicas == marksReplicas { // a smaller topic gets this minimum by default when it has grown
+		configs["min.insync.replicas"] = strconv.Itoa(replicas - 1)
 	}
 	if image.Features()[controller.StreambusVersion] >= controller.DisklessLevel {
 		configs[config.DisklessKey] = "false"

@@ -22,7 +22,7 @@ func (l *Leader) Admit(acks int16) error {
 		return nil
 	case AcksAll:
 		if l.underMinInSync() {
-			return kafkaproto.ErrNotEnoughReplicas.With("the ISR has %d members, min.insync.replicas is %d", l.isrSize, l.rules.MinInSync)
+			return kafkaproto.ErrNotEnoughReplicas.With("the ISR has %d members, min.insync.replicas is %d", l.isrSize, l.MinInSync())
 		}
 		return nil
 	default:

@@ -43,7 +43,8 @@ type Decided struct {
 }
 
 // View is a snapshot of the inputs for ISR decisions. LeaderEnd is the leader's written position, EpochStart is the
-// start offset of the leader epoch, and High is the high watermark. Durable and MinInSync are the topic's Rules.
+// start offset of the leader epoch, and High is the high watermark. Durable is from the topic's Rules, and MinInSync is
+// Leader.MinInSync.
 type View struct {
 	Now        time.Time
 	Lag        time.Duration // replica.lag.time.max.ms
@@ -145,6 +146,9 @@ func NewISR(self int32, d Decided, now time.Time) ISR {
 
 // Members returns the ISR of the latest known decision.
 func (s *ISR) Members() []int32 { return s.decided.ISR }
+
+// Assignment returns that of the latest known decision.
+func (s *ISR) Assignment() Assignment { return s.decided.Assignment }
 
 // PartitionEpoch returns the partition epoch of the latest known decision.
 func (s *ISR) PartitionEpoch() int32 { return s.decided.PartitionEpoch }

@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/internal/testing/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -36,8 +37,8 @@ type Rules struct {
 	// Under "interval" and "never", as in Kafka, it counts once it is in the file. It is also set under "adaptive",
 	// whose exception is Leader.RelyOn.
 	Durable bool
-	// MinInSync is min.insync.replicas. As in Kafka, a value above the number of replicas means all replicas.
-	MinInSync int
+	// MinInSync is min.insync.replicas. Leader.MinInSync applies it to the partition.
+	MinInSync minisr.Setting
 }
 
 // Assignment is the leader epoch, the replicas and the ISR of a partition, as the controller has decided them.
@@ -45,6 +46,7 @@ type Assignment struct {
 	Epoch    kafkaproto.LeaderEpoch
 	Replicas []int32
 	ISR      []int32
+	History  minisr.History
 }
 
 // Start is the state of a replica when it becomes the leader of an epoch.
@@ -81,6 +83,7 @@ type Leader struct {
 	epoch         kafkaproto.LeaderEpoch
 	epochStart    kafkaproto.Offset
 	rules         Rules
+	history       minisr.History
 	isrSize       int32
 	held          bool
 	highWatermark kafkaproto.Offset // never falls
@@ -255,6 +258,7 @@ func (l *Leader) find(id int32) *replica {
 func (l *Leader) setReplicas(a Assignment) {
 	next := make([]replica, 0, len(a.Replicas))
 	l.isrSize = 0
+	l.history = a.History
 	for _, id := range a.Replicas {
 		r := replica{id: id, inSync: slices.Contains(a.ISR, id), positions: unknownPositions, start: kafkaproto.NoOffset}
 		if known := l.find(id); known != nil {
@@ -317,6 +321,7 @@ func (l *Leader) lowestEnd(includeJoining bool) kafkaproto.Offset {
 	return lowest
 }
 
-func (l *Leader) underMinInSync() bool {
-	return int(l.isrSize) < min(l.rules.MinInSync, len(l.replicas))
-}
+// MinInSync returns the partition's effective minimum ISR.
+func (l *Leader) MinInSync() int { return l.rules.MinInSync.Effective(len(l.replicas), l.history) }
+
+func (l *Leader) underMinInSync() bool { return int(l.isrSize) < l.MinInSync() }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -101,7 +102,7 @@ const modelLag = 10 * time.Second
 
 func newModel(seed uint64, bug plant) *model {
 	m := &model{rng: rand.New(rand.NewPCG(seed, 7)), plant: bug, now: time.Unix(1000, 0), epochs: 3}
-	m.rules = Rules{Durable: m.rng.IntN(2) == 0, MinInSync: 1 + m.rng.IntN(2)}
+	m.rules = Rules{Durable: m.rng.IntN(2) == 0, MinInSync: minisr.Setting(1 + m.rng.IntN(2))}
 	m.elections = m.rng.IntN(3)
 	all := []int32{1, 2, 3}
 	m.decided = Decided{Assignment: Assignment{Epoch: 1, Replicas: all, ISR: all}, PartitionEpoch: 1}

@@ -98,7 +98,7 @@ func assignment(t *testing.T, d *datadriven.TestData) Assignment {
 
 func rules(t *testing.T, d *datadriven.TestData) Rules {
 	r := Rules{Durable: d.HasArg("durable"), MinInSync: 1}
-	d.MaybeScanArgs(t, "min", &r.MinInSync)
+	d.MaybeScanArgs(t, "min", (*int)(&r.MinInSync))
 	return r
 }
 

@@ -15,7 +15,7 @@ import (
 const mixedConditionsFile = "testdata/mixed_conditions.txt"
 
 // maxMixedConditionFiles is the length of that list. It may only be lowered.
-const maxMixedConditionFiles = 662
+const maxMixedConditionFiles = 661
 
 // mixedConditions returns each && that is an operand of || without parentheses.
 func mixedConditions(root ast.Node) (found []ast.Expr) {

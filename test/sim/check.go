@@ -41,6 +41,8 @@ type checks struct {
 	reportedLosses     int // partitions that have lost an acknowledged record under `adaptive`
 	lossReports        lossCounts
 	live               *liveness // nil outside the liveness phase
+
+	lostDisks, returnsToOne int // see growth.go
 }
 
 // partHistory is what was seen of a partition.

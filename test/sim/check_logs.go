@@ -128,7 +128,7 @@ func (c *checks) compareDisks(highs map[kafkaproto.TopicPartition]kafkaproto.Off
 }
 
 func (c *checks) compareDisk(n *node, highs map[kafkaproto.TopicPartition]kafkaproto.Offset) {
-	if n.lostDirectory && !n.running() {
+	if (n.lostDirectory && !n.running()) || n.registeredWithLostDisk() {
 		return // the controller cannot know it yet
 	}
 	d := n.disk.clone(true, 0, dice{c.s, streamCheck, n.id})

@@ -25,7 +25,7 @@ type lossHistory struct {
 	leaderAcks bool                    // a producer has sent a request with acks=1
 	tails      []replication.EpochEnd  // the ends of the logs of the processes that have ended
 	acks       []leaderAck             // that a leader has acknowledged, whether or not the response has arrived
-	removed    bool                    // a replica with a claim was removed
+	removed    bool                    // a replica with a claim was removed, or has lost its disk
 	opened     [firstControllerID]bool // by broker: it has opened its last claim itself
 	inherited  bool                    // a replica has truncated records under a claim that it had not opened
 	// expiredBelow is the leader's log start offset when a former leader could not compare its log.

@@ -109,6 +109,9 @@ func inSyncWithoutMove(cmd controller.Command, id kafkaproto.TopicPartition, old
 // leftOver names a node that has a log of the partition although no replica is there; empty if there is none.
 func (s *Sim) leftOver(id kafkaproto.TopicPartition, p *controller.Partition) string {
 	for _, n := range s.nodes[1:] {
+		if n.absent {
+			continue
+		}
 		if _, has := n.process.engineOf(id).Log(id); has && !slices.Contains(p.Replicas, n.id) {
 			return fmt.Sprintf("node %d has a log of %s, whose replicas are %v", n.id, s.name(id), p.Replicas)
 		}

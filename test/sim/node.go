@@ -47,6 +47,7 @@ type node struct {
 	impairedUntil time.Duration // see impair
 
 	lostDirectory bool // one was replaced, and not all of its replicas exist again
+	diskLostAfter int  // the number of the last process that ran on a disk that is lost (growth.go)
 	acceptsLoss   bool // unsafe.accept.corruption
 
 	// The faults of an outage (outage.go), which outlast the timers that end other faults.

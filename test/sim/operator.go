@@ -95,6 +95,7 @@ func (o *operator) move(last balance.Goal) bool {
 		for _, p := range t.Partitions {
 			c.Partitions = append(c.Partitions, balance.Partition{
 				Topic: t.Name, Number: int32(p.ID), Replicas: p.Targets(), Internal: t.Internal, Leaderless: p.Leader < 0, Moving: p.Moving(),
+				Growing: image.Growing(t),
 			})
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/internal/config"
+	"github.com/streambus/streambus/internal/minisr"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
 
@@ -39,6 +41,7 @@ type Options struct {
 	Tiered   bool          // all topics are tiered, to a store that fails
 	Liveness bool          // an outage follows the random faults, and the nodes outside it must make progress (liveness.go)
 	Adaptive bool          // the brokers have the flush policy `adaptive`, and racks lose power (adaptive.go)
+	Growth   bool          // the cluster has the default settings, and between one and four brokers (growth.go); excludes Liveness and Adaptive
 	// Trace gets every line of the event log at once.
 	Trace func(string)
 }
@@ -74,6 +77,7 @@ type plan struct {
 	timeout                                    timeout // of a mover that writes, before it aborts the transaction
 	moves                                      int     // of partitions to other nodes
 	elastic                                    bool    // an operator changes the cluster, and consumers also read from followers
+	growth                                     bool    // Options.Growth
 	faults                                     faultMix
 	script                                     func(*Sim) // instead of chance, in tests: called when the workload begins
 }
@@ -171,6 +175,9 @@ func makePlan(o Options) plan {
 	if o.Adaptive {
 		p.useAdaptive()
 	}
+	if o.Growth {
+		p.useGrowth()
+	}
 	return p
 }
 
@@ -179,7 +186,7 @@ func (p *plan) dedicatedControllers() int {
 	switch {
 	case p.outage != nil:
 		return p.outage.controllers
-	case p.faults.directories != nil, p.faults.shrink != nil:
+	case p.faults.directories != nil, p.faults.shrink != nil, p.growth:
 		return 3
 	}
 	return 0
@@ -187,6 +194,17 @@ func (p *plan) dedicatedControllers() int {
 
 // operated reports whether there is an operator, and an additional non-voting node for it to add.
 func (p *plan) operated() bool { return p.elastic && p.script == nil }
+
+// spareNodes returns the number of brokers that an operator can add.
+func (p *plan) spareNodes() int {
+	switch {
+	case p.growth:
+		return maxGrowthNodes - p.nodes
+	case p.operated():
+		return 1
+	}
+	return 0
+}
 
 func makeTopic(d *planDice, p *plan, i int) topicPlan {
 	t := topicPlan{name: fmt.Sprintf("t%d", i), partitions: 1 + d.below(3), replicas: min(3, p.nodes), rules: topicRules{policy: p.policy, minISR: 1 + d.below(2)}}
@@ -242,7 +260,14 @@ func makeConfig(d *planDice, p policy, overrides ...string) *config.Config {
 }
 
 func (p *plan) defaults() controller.Defaults {
-	return controller.Defaults{NumPartitions: 1, ReplicationFactor: 3, MinInSyncReplicas: 1, SessionTimeout: p.session(), ReturnWait: 2 * sessionTime, Handovers: true}
+	d := controller.Defaults{
+		NumPartitions: 1, ReplicationFactor: 3, MinInSyncReplicas: 1, SessionTimeout: p.session(), ReturnWait: 2 * sessionTime, Handovers: true,
+		InternalMinISR: map[string]minisr.Setting{kafkaproto.TransactionsTopic: 1, kafkaproto.ShareGroupsTopic: 1},
+	}
+	if p.growth {
+		return growthDefaults(d)
+	}
+	return d
 }
 
 // session is broker.session.timeout.ms.
@@ -271,6 +296,9 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
 	fmt.Fprintf(&b, "faults: %s; %d periods with late requests, %d with refused connections\n", p.faults, p.faults.lateRequests, p.faults.rejections)
+	if p.growth {
+		fmt.Fprintf(&b, "brokers join and leave, and no topic has a replication factor or min.insync.replicas of its own\n")
+	}
 	if p.stranded != nil {
 		fmt.Fprintf(&b, "topic %s: %+v\n", strandedTopic, *p.stranded)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/minisr"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -30,6 +31,8 @@ type Result struct {
 	Stored   int // records that only the object store had in the end
 	// The successors that running leaders have chosen.
 	handovers int
+	// The disks that a growing cluster has lost, and how often it has shrunk to one broker.
+	lostDisks, returnsToOne int
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
 	reportedLosses     int
@@ -73,7 +76,7 @@ func runPlan(o Options, p plan) Result {
 	}
 	s.nodes = []*node{nil}
 	s.operator.s = s
-	for id := 1; id <= p.nodes || id == p.nodes+1 && p.operated(); id++ {
+	for id := 1; id <= p.nodes+p.spareNodes(); id++ {
 		n := &node{id: int32(id), absent: id > p.nodes, older: p.operated()}
 		n.init(s)
 		s.nodes = append(s.nodes, n)
@@ -90,6 +93,7 @@ func (s *Sim) result(o Options) Result {
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
 		parallelCopies: s.check.parallelCopies.Load(), reportedLosses: s.check.reportedLosses,
 		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, late: s.check.late, rejected: s.check.rejected, survived: s.check.survived,
+		lostDisks: s.check.lostDisks, returnsToOne: s.check.returnsToOne,
 		lossReports: s.check.lossReports, handovers: s.check.handovers, Disturbed: s.slowest >= slice,
 	}
 }
@@ -118,6 +122,9 @@ func (s *Sim) run() {
 	s.compareNowAndThen()
 	if s.plan.operated() {
 		s.operator.start()
+	}
+	if s.plan.growth {
+		s.operator.startGrowth()
 	}
 	began := s.now()
 	if s.plan.script != nil {
@@ -230,13 +237,7 @@ func (s *Sim) createTopics() bool {
 			create.Configs = w.plan.configs()
 			s.cleanups = append(s.cleanups, w)
 		}
-		for p := range t.partitions {
-			var on []int32
-			for r := range t.replicas {
-				on = append(on, int32((i+p+r)%s.plan.nodes+1))
-			}
-			create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(p), Brokers: on})
-		}
+		s.plan.setReplication(&create, t, i)
 		c.Topics = append(c.Topics, create)
 		c.IDs = append(c.IDs, id)
 	}
@@ -267,6 +268,25 @@ func (s *Sim) createTopics() bool {
 		s.topics = append(s.topics, &topic{name: t.name, id: c.IDs[i+1], partitions: t.partitions, rules: t.rules})
 	}
 	return true
+}
+
+// setReplication chooses the replicas of the i-th topic, unless the run leaves that and the minimum ISR to the defaults.
+func (p *plan) setReplication(create *controller.CreateTopic, t topicPlan, i int) {
+	if p.growth {
+		create.NumPartitions = int32(t.partitions)
+		delete(create.Configs, minisr.Key)
+		return
+	}
+	if setting, ok := p.defaults().InternalMinISR[t.name]; ok {
+		create.Configs[minisr.Key] = new(fmt.Sprint(setting))
+	}
+	for n := range t.partitions {
+		var on []int32
+		for r := range t.replicas {
+			on = append(on, int32((i+n+r)%p.nodes+1))
+		}
+		create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(n), Brokers: on})
+	}
 }
 
 func (s *Sim) compareNowAndThen() {
@@ -352,7 +372,7 @@ func (s *Sim) failNotRecovered() {
 	}
 	why := s.notRecovered()
 	for _, n := range s.nodes[1:] {
-		if n.process == nil || !n.process.serving || !s.quorum.image.Active(n.id) {
+		if !n.absent && (n.process == nil || !n.process.serving || !s.quorum.image.Active(n.id)) {
 			why = fmt.Sprintf("node %d does not serve", n.id)
 		}
 	}

@@ -23,6 +23,7 @@ var (
 	powerFlag = flag.Bool("powered", false, "in every seed of TestManySeeds the power of all nodes fails at once")
 	storeFlag = flag.Bool("tiered", false, "every seed of TestManySeeds has an object store that fails")
 	liveFlag  = flag.Bool("liveness", false, "every seed of TestManySeeds has a liveness phase, instead of every fourth")
+	growFlag  = flag.Bool("growth", false, "every seed of TestManySeeds adds and removes brokers, instead of every eighth")
 	adaptFlag = flag.Bool("adaptive", false, "every seed of TestManySeeds has the flush policy adaptive, instead of every seventh")
 )
 
@@ -169,6 +170,9 @@ func TestManySeeds(t *testing.T) {
 		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag}
 		o.Liveness = *liveFlag || o.Seed%4 == 0
 		o.Adaptive = *adaptFlag || o.Seed%7 == 1 && !*powerFlag
+		if *growFlag || (o.Seed%8 == 2 && !o.Liveness && !o.Adaptive && !o.Tiered) {
+			o = Options{Seed: o.Seed, Powered: o.Powered, Growth: true}
+		}
 		if *traceFlag != "" && i == *countFlag-1 {
 			f, err := os.Create(*traceFlag)
 			if err != nil {

@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )
@@ -153,6 +155,10 @@ func (l *process) register(previous controller.PreviousRun) {
 
 func (l *process) sendRegistration(c controller.RegisterBroker) {
 	l.submit(c, func(v any, err error) {
+		if l.s.plan.growth && errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) { // a new disk waits for the old one's session
+			l.step(stepIncarnationStored, heartbeatTime, func() { l.sendRegistration(c) })
+			return
+		}
 		if err != nil {
 			l.s.check.fail("%s can't register: %v", l.n.name(), err)
 			return

@@ -60,8 +60,8 @@ var checks = []Check{
 		Name: MinISR, Title: "Minimum ISR", Manual: "availability.md",
 		Requirement: "`min.insync.replicas` is at least 2 by default and for every topic, and below the topic's replication factor.",
 		Why:         "At 1, a write with `acks=all` may be on a single disk. At the replication factor, every restart stops such writes.",
-		Fix: "With 3 replicas, run `streambus config set broker --default min.insync.replicas=2`. " +
-			"For a topic with its own value, run `streambus topic alter TOPIC --config min.insync.replicas=2`. Remove `*.min.isr=1` from the nodes' properties.",
+		Fix: "With 3 replicas, the default is 2. Remove `min.insync.replicas=1` and `*.min.isr=1` from the nodes' properties. For a stored value, run " +
+			"`streambus config set broker --default min.insync.replicas=2`, or `streambus topic alter TOPIC --config min.insync.replicas=2`.",
 	},
 	{
 		Name: Racks, Title: "Racks", Manual: "operations.md#reassign-partitions",

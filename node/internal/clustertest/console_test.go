@@ -42,7 +42,7 @@ func (u apiUser) expectPage(status int, response string, wantStatus int, texts .
 func TestConsoleShowsAndChangesTopics(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		_, u := startAPI(t)
+		_, u := startAPI(t, "min.insync.replicas=1")
 		fill(u)
 		u.expect("GET /", "", 200, ">1 of 1<")
 		u.expect("GET /topics", "", 200, `<a href="/topics/orders">orders</a>`)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/streambus/streambus/admin/operations"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/system/env"
 	"github.com/streambus/streambus/internal/testing/bubble"
@@ -40,8 +41,13 @@ func TestThreeNodesKeepThreeCopies(t *testing.T) {
 				t.Errorf("a single node describes the factor %d", got)
 			}
 			produce(t, client(t, first), "confirmed", "one")
+			confirm := operations.AlterTopicAndReplicasOptions{ReplicationFactor: 1}
+			confirm.Name = "confirmed"
+			if _, err := operations.AlterTopicAndReplicas(t.Context(), target(t, first), confirm); err != nil {
+				t.Fatal(err)
+			}
 			var same kadm.AlterPartitionAssignmentsReq
-			same.Assign("confirmed", 0, []int32{1})
+			same.Assign("early", 0, []int32{1})
 			if _, err := kadm.NewClient(client(t, first)).AlterPartitionAssignments(t.Context(), same); err != nil {
 				t.Fatal(err)
 			}

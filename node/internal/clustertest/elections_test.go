@@ -15,7 +15,7 @@ import (
 func TestUncleanElectionAndItsDryRunChooseTheLongestLog(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		first := startNode(t, env.NewMem(), "node.id=1", "admin.listener=127.0.0.1:0")
+		first := startNode(t, env.NewMem(), "node.id=1", "admin.listener=127.0.0.1:0", "min.insync.replicas=1")
 		disks := map[int]env.FS{}
 		brokers := map[int]*Node{}
 		start := func(id int) {

@@ -62,6 +62,7 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 	extension.IcebergTakeOver: {kmsg.ACLOperationAlter: struct{}{}},
 	extension.ExplainACL:      {kmsg.ACLOperationDescribe: struct{}{}},
 	extension.ForkTimeline:    {kmsg.ACLOperationAlter: operations.ForkTimelineOptions{}},
+	extension.EndGrowth:       {kmsg.ACLOperationAlter: struct{}{}},
 	extension.SyncLatency:     {kmsg.ACLOperationClusterAction: struct{}{}},
 	extension.VerifyReplica:   {kmsg.ACLOperationClusterAction: struct{}{}},
 }

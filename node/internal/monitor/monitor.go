@@ -8,11 +8,9 @@
 package monitor
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -281,18 +279,17 @@ func addRegistration(n *health.Node, image *controller.Image) {
 
 // fromImage returns a snapshot with the topics and features of an image, and neither nodes nor a controller.
 func fromImage(image *controller.Image, defaults *config.Config) *health.Cluster {
-	const key = "min.insync.replicas"
 	c := &health.Cluster{ID: image.ClusterID(), Controller: health.NoNode, Topics: make([]health.Topic, 0, image.NumTopics())}
-	fallback := cmp.Or(config.Canonical(image.Config(controller.BrokerConfig, ""), key), strconv.Itoa(defaults.Int(key)))
 	rules := controller.Defaults{
-		MinInSyncReplicas: defaults.Int(key), UncleanElection: defaults.Bool("unclean.leader.election.enable"),
+		MinInSyncReplicas: image.MinISR("", defaults), UncleanElection: defaults.Bool("unclean.leader.election.enable"),
 		TrustCrashedReplicas: defaults.Bool(controller.TrustCrashedReplicas),
 	}
 	for t := range image.Topics() {
 		topic := health.Topic{Name: t.Name, Partitions: make([]health.Partition, len(t.Partitions))}
-		topic.MinISR, _ = strconv.Atoi(cmp.Or(config.Canonical(image.Config(controller.TopicConfig, t.Name), key), fallback)) // validated when it was set
+		topic.MinISR = image.MinISR(t.Name, defaults)
 		for i, p := range t.Partitions {
 			topic.Partitions[i] = health.Partition{ID: int32(p.ID), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Removing: p.Removing}
+			topic.Partitions[i].History = p.ISRHistory()
 			topic.Partitions[i].Slow = controller.SlowReplicas{Image: image}.Of(t.ID, p)
 		}
 		addElections(&topic, t, image, rules)

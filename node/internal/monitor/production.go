@@ -207,10 +207,11 @@ func (in *productionInput) topicFindings(t health.Topic) map[string]string {
 		if len(replicas) < production.MinCopies {
 			findings[production.Replication] = fmt.Sprintf("replication factor %d", len(replicas))
 		}
-		if t.MinISR < 2 || t.MinISR >= len(replicas) {
-			findings[production.MinISR] = fmt.Sprintf("min.insync.replicas=%d with replication factor %d", t.MinISR, len(replicas))
+		minISR := t.MinISR.Value(p.History)
+		if minISR < 2 || minISR >= len(replicas) {
+			findings[production.MinISR] = fmt.Sprintf("min.insync.replicas=%d with replication factor %d", minISR, len(replicas))
 		}
-		if rack, count := in.criticalRack(replicas, t.MinISR); count > 0 {
+		if rack, count := in.criticalRack(replicas, minISR); count > 0 {
 			exposed++
 			findings[production.Racks] = fmt.Sprintf("rack %s has %d of the %d replicas of partition %d (affected partitions: %d)",
 				rack, count, len(replicas), p.ID, exposed)

@@ -35,6 +35,7 @@ var brokerConfig = map[string]string{
 	"auto.leader.rebalance.enable":    "false",
 	"broker.heartbeat.interval.ms":    "100",
 	"broker.session.timeout.ms":       "10000",
+	"min.insync.replicas":             "1", // operations that need more call setMinISR
 	"replica.fetch.backoff.ms":        "50",
 	"replica.fetch.wait.max.ms":       "100",
 	"log.cleaner.backoff.ms":          "100",
