@@ -42,7 +42,7 @@ func serveEndGrowth(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("malformed request to end a topic's growth: %w", err)
 	}
-	// The active controller may run the previous release, which lacks the command. So only the topics that may need it get it.
+	// Fallback for release 0.10.0: its controller lacks the command, so only the topics that may need it get it.
 	image := s.quorum.Image()
 	if t, ok := image.Topic(req.Topic); !ok || image.Growing(t) {
 		if _, err := submit[any](s, controller.EndGrowth{Topic: req.Topic}, 0); err != nil {

@@ -48,7 +48,7 @@ func endGrowth(ctx context.Context, client *kgo.Client, plan *AlteredTopicAndRep
 	if len(plan.Moves) > 0 {
 		return nil
 	}
-	// Release 0.10.0 ends the growth at any reassignment that does not move a replica. Apache Kafka ignores this one.
+	// Fallback for release 0.10.0: it ends the growth at any reassignment that does not move a replica. Apache Kafka ignores this one.
 	var req kadm.AlterPartitionAssignmentsReq
 	req.Assign(plan.Name, 0, plan.firstReplicas)
 	responses, err := kadm.NewClient(client).AlterPartitionAssignments(ctx, req)
