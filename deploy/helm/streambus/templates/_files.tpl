@@ -11,6 +11,9 @@ log.dirs={{ include "streambus.defaultLogDir" . }}
 admin.listener=0.0.0.0:8080
 admin.hosts={{ concat (include "streambus.serviceHosts" . | fromYamlArray) .Values.admin.hosts | join "," }}
 cluster.secret.file=/etc/streambus/cluster/secret
+{{- if gt (int .Values.replicas) 1 }}
+min.insync.replicas=2
+{{- end }}
 {{- if $tls }}
 ssl.keystore.type=PEM
 ssl.keystore.location=/etc/streambus/tls/{{ .Values.tls.keystore }}
