@@ -52,6 +52,7 @@ type batchRange struct {
 	begin, end         int64
 	from               offset // the entry's base offset, or the end of the batch before begin
 	upTo               offset
+	entryUpTo          offset // by the index; a partial read takes upTo from a header that is not verified yet
 	epoch              kafkaproto.LeaderEpoch
 	oneEpoch           bool // all batches should have that epoch
 }
@@ -61,6 +62,7 @@ func (e *Engine) rangeOf(f *file, ent *stored.Entry, epochs leaderepoch.Table) b
 	r := batchRange{e: e, file: f, from: ent.Base, upTo: ent.Last + 1, epoch: kafkaproto.LeaderEpoch(ent.Epoch)}
 	r.begin = int64(ent.Pos)
 	r.end = r.begin + int64(ent.Length)
+	r.entryUpTo = r.upTo
 	r.entryPos = r.begin
 	r.entryEnd = r.end
 	epoch, only := epochs.Only(ent.Base, ent.Last)
@@ -164,7 +166,7 @@ func (v *batchVerifier) verify(r *batchRange) verdict {
 // was lowered into a gap before its batch.
 func (v *batchVerifier) continuesAt(r *batchRange, valid verdict) (bool, error) {
 	if valid.end == r.entryEnd {
-		return valid.next == r.upTo, nil
+		return valid.next == r.entryUpTo, nil
 	}
 	const baseOffsetLen = 8
 	base := v.data[min(valid.end-v.pos, int64(len(v.data))):]

@@ -43,6 +43,7 @@ var (
 		"plain":               {bases: consecutiveBases, epochs: oneEpoch},
 		"packed":              {bases: consecutiveBases, epochs: oneEpoch, packed: true},
 		"gaps":                {bases: gappedBases, epochs: oneEpoch},
+		"gap before the last": {bases: []offset{2, 4, 6, 9}, epochs: oneEpoch},
 		"two epochs":          {bases: consecutiveBases, epochs: []kafkaproto.LeaderEpoch{2, 3, 3, 3}},
 		"decreasing epochs":   {bases: consecutiveBases, epochs: []kafkaproto.LeaderEpoch{3, -1, 0, 3}},
 		"truncated with gaps": {bases: gappedBases, epochs: oneEpoch, truncated: true},
