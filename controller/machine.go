@@ -62,6 +62,9 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	} else {
 		reply.Value, reply.Err = d.decide(in.Command)
 	}
+	if reply.Err == nil {
+		reply.Err = d.raiseInternalMinISR()
+	}
 	if d.unsupported != nil {
 		reply.Value, reply.Err = nil, d.unsupported
 	}

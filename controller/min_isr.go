@@ -16,6 +16,7 @@ package controller
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -140,6 +141,31 @@ func (d *decision) storeMinISRProperty() error {
 	}
 	if d.img.IgnoresMinISRProperty() && d.img.storedMinISR(BrokerConfig, "") == minisr.Unset {
 		d.emit(minISRChange(BrokerConfig, "", d.defaults.MinInSyncReplicas))
+	}
+	return nil
+}
+
+// raiseInternalMinISR takes the place of the history below MinISRLevel. An internal topic that is created with too few replicas then has
+// min.insync.replicas=1, which is raised in the Step that gives it enough. A value that an operator sets later is kept.
+func (d *decision) raiseInternalMinISR() error {
+	if len(d.events) == 0 || d.level >= MinISRLevel {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalMinISR)) {
+		want := cmp.Or(d.defaults.InternalMinISR[name], minisr.Replicated)
+		before, ok := d.Machine.img.Topic(name)
+		if !ok || before.ReplicationFactor() >= int(want) || !slices.ContainsFunc(d.events, func(e Event) bool {
+			c, ok := e.(*PartitionChanged)
+			return ok && c.Topic == before.ID && len(c.Partition.Replicas) >= int(want)
+		}) {
+			continue
+		}
+		if err := d.applyEmitted(); err != nil {
+			return err
+		}
+		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= int(want) && d.img.storedMinISR(TopicConfig, name) == 1 {
+			d.emit(minISRChange(TopicConfig, name, want))
+		}
 	}
 	return nil
 }

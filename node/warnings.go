@@ -70,7 +70,11 @@ func warnOfLowDurability(log *slog.Logger, image *controller.Image, d controller
 		if factor == 1 && brokers > 1 {
 			single = append(single, t.Name)
 		}
-		want := int(d.InternalMinISR[t.Name])
+		setting, internal := d.InternalMinISR[t.Name]
+		want := int(setting)
+		if internal && setting == minisr.Unset && factor >= minisr.FullISR {
+			want = minisr.Replicated
+		}
 		if want < 2 || factor < want {
 			continue
 		}
