@@ -200,12 +200,11 @@ func (s *Server) topicConfigs(topic string, set map[string]string) []kmsg.Create
 		default:
 			c.Source = int8(config.SourceDefault)
 		}
-		if c.Name != minisr.Key {
-			continue
-		}
-		if value, applies := s.defaultMinISR(s.quorum.Image(), topic); applies {
-			c.Value = &value
-			c.Source = int8(config.SourceDefault)
+		if c.Name == minisr.Key {
+			if value, applies := s.defaultMinISR(s.quorum.Image(), topic); applies {
+				c.Value = &value
+				c.Source = int8(config.SourceDefault)
+			}
 		}
 		if c.IsSensitive {
 			c.Value = nil

@@ -49,7 +49,7 @@ var toolClasses = map[string]string{
 func commandsPrintWhatKafkasPrint(t *testing.T, e *engine) {
 	run := func(args []string, stdin string) toolSaid { return e.execute("tools", args, stdin) }
 	if againstKafka {
-		x := startTools(t, startBroker(t, "--set", "min.insync.replicas=1")) // Kafka stores this default by itself
+		x := startTools(t, startBroker(t))
 		run = func(args []string, stdin string) toolSaid {
 			name := strings.TrimSuffix(strings.TrimPrefix(args[0], "kafka-"), ".sh")
 			if name == "storage" { // which ends the JVM whatever it is told
@@ -58,7 +58,7 @@ func commandsPrintWhatKafkasPrint(t *testing.T, e *engine) {
 			return x.callExactly(t, stdin, toolClasses[name], strings.Split(strings.ReplaceAll(strings.Join(args[1:], "\x00"), "\x00B", "\x00"+x.sys.bootstrap()), "\x00")...)
 		}
 	} else {
-		e.docker("run", "--detach", "--name", "tools", imageName)
+		e.docker("run", "--detach", "--name", "tools", "--env", "KAFKA_MIN_INSYNC_REPLICAS=1", imageName) // Kafka stores this default by itself
 		defer e.docker("rm", "--force", "--volumes", "tools")
 		e.reaches()
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -42,7 +43,8 @@ func planReplicationFactor(ctx context.Context, client *kgo.Client, topic string
 // endGrowth makes a topic that was created without a replication factor keep the one that plan has given it.
 func endGrowth(ctx context.Context, client *kgo.Client, plan *AlteredTopicAndReplicas) error {
 	err := extension.EndGrowth.Do(ctx, client, topicreplicas.EndGrowth{Topic: plan.Name}, &struct{}{})
-	if !errors.Is(err, extension.EndGrowth.ErrUnsupported) {
+	// Fallback for release 0.10.0: its controller rejects the command that a newer broker sends.
+	if !errors.Is(err, extension.EndGrowth.ErrUnsupported) && !errors.Is(err, kerr.UnsupportedVersion) {
 		return err
 	}
 	if len(plan.Moves) > 0 {
