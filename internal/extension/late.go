@@ -102,7 +102,7 @@ var CommandRules = []Rule[string]{
 		[]string{
 			"CreateTopics", "DeleteTopics", "CreatePartitions", "ChangeConfigs", "ElectLeaders", "AlterReassignments", "CreateACLs", "DeleteACLs",
 			"AlterScramCredentials", "CreateToken", "RenewToken", "ExpireToken", "AlterQuotas", "UpdateFeatures", "UnregisterBroker",
-			"BindIcebergTable",
+			"BindIcebergTable", "EndGrowth",
 		},
 		"Only the arrival window.",
 	},
