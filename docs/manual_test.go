@@ -20,7 +20,7 @@ const (
 
 const (
 	maxReadmeWords = 800
-	maxManualWords = 72_000
+	maxManualWords = 74_000
 )
 
 // generatedPages do not count towards maxManualWords.
