@@ -55,7 +55,6 @@ func run(ctx context.Context, fs *flag.FlagSet, args []string) error {
 	defer admin.Close()
 	o.resources.Namespace = o.namespace
 	o.resources.Cluster = o.name
-	o.resources.User = o.connection.User
 	watcher, err := resources.NewWatcher(mgr, admin, o.resources)
 	if err != nil {
 		return err

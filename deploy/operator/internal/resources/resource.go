@@ -32,7 +32,6 @@ const (
 	reasonNoCluster              = "NoCluster"
 	reasonResourceConflict       = "ResourceConflict"
 	reasonInvalidCA              = "InvalidCA"
-	reasonReservedUser           = "ReservedUser"
 	reasonSecretConflict         = "SecretConflict"
 	reasonPasswordMissing        = "PasswordMissing"
 	reasonPasswordNotAllowed     = "PasswordNotAllowed"

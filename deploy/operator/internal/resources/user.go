@@ -99,9 +99,6 @@ func (h *users) apply(ctx context.Context, s *session, r *resource) error {
 	if err != nil {
 		return err
 	}
-	if u.name == h.User {
-		return notReady(reasonReservedUser, "The operator logs in as User:%s. Upgrade the chart, which gives it an identity of its own.", u.name)
-	}
 	if r.GetName() == h.scheduleSecretName() {
 		return notReady(reasonSecretConflict, "The operator stores pending deletions in the Secret %s. Choose another name.", r.GetName())
 	}
@@ -177,12 +174,7 @@ func checkAuthentication(s *session, u *user) error {
 	return nil
 }
 
-func (h *users) retainReason(r *resource) string {
-	if r.status.Username == h.User {
-		return "the operator logs in as this user"
-	}
-	return ""
-}
+func (*users) retainReason(*resource) string { return "" }
 
 func (h *users) gracePeriod(*resource) time.Duration { return h.UserGracePeriod }
 
@@ -204,7 +196,7 @@ func (h *users) deletedResource(name string) *resource {
 // revoke removes the credentials, ACLs and quotas of a principal, unless it cannot be that of the resource.
 func (h *users) revoke(ctx context.Context, s *session, resourceName, name string) error {
 	commonName, hasCertificates := strings.CutPrefix(name, "CN=")
-	if commonName != resourceName || name == h.User {
+	if commonName != resourceName {
 		return nil
 	}
 	if hasCertificates {

@@ -95,7 +95,7 @@ func TestUsers(t *testing.T) {
 		"life cycle": userLifeCycle, "drift": userDrift, "restart": userRestart, "password from a Secret": userPasswordFrom,
 		"password from a Secret of others": userPasswordNotAllowed, "password of a Strimzi user": userPasswordAfterStrimzi,
 		"foreign Secret": userForeignSecret, "template": userTemplate, "left by Strimzi": userLeftByStrimzi, "types": userTypes,
-		"super user": userSuperUser, "reserved": userReserved, "invalid": userInvalid, "handover": userHandover, "killed": userKilled, "retained": userRetained,
+		"super user": userSuperUser, "invalid": userInvalid, "handover": userHandover, "killed": userKilled, "retained": userRetained,
 	} {
 		t.Run(name, func(t *testing.T) { test(newFixture(t, b)) })
 	}
@@ -325,19 +325,6 @@ func userSuperUser(f *fixture) {
 	equal(f, "logins after a rotation", fmt.Sprint(f.logsIn("root", first), f.logsIn("root", second)), "false true")
 	f.delete(req)
 	equal(f, "login after the deletion", f.logsIn("root", second), false)
-}
-
-// With the chart of 0.5.0, the operator depends on a user.
-func userReserved(f *fixture) {
-	f.options.User = "admin"
-	f.restart()
-	req := f.put(strimziUser, "admin", userWith("type: scram-sha-512", readOrders))
-	f.setStatus(req, map[string]any{"username": "admin"})
-	f.expect(req, reasonReservedUser)
-	equal(f, "state", f.state("admin"), "")
-	equal(f, "Secret", f.secret("admin"), nil)
-	f.delete(req)
-	equal(f, "login", f.logsIn("admin", adminPassword), true)
 }
 
 func userInvalid(f *fixture) {

@@ -49,7 +49,6 @@ type Options struct {
 	Namespace      string
 	Cluster        string // the value of the label streambus.io/cluster
 	StrimziCluster string // the value of the label strimzi.io/cluster; empty: Strimzi's resources are not served
-	User           string // the operator's SCRAM user, if any, which no resource may change
 	TrustStore     string // the file with the nodes' CAs, if they use TLS
 	Topics, Users  bool
 	DeleteTopics   bool
