@@ -812,7 +812,9 @@ type BackupStatus struct {
 	// The oldest restore point that needs an object whose loss the node has noticed within the last day.
 	LostFrom *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lost_from,json=lostFrom,proto3" json:"lost_from,omitempty"`
 	// The duration of the last round, if that ended late and took longer than the interval.
-	LateRoundMs   int64 `protobuf:"varint,7,opt,name=late_round_ms,json=lateRoundMs,proto3" json:"late_round_ms,omitempty"`
+	LateRoundMs int64 `protobuf:"varint,7,opt,name=late_round_ms,json=lateRoundMs,proto3" json:"late_round_ms,omitempty"`
+	// The complete round before the last one.
+	PreviousRound *BackupRound `protobuf:"bytes,8,opt,name=previous_round,json=previousRound,proto3" json:"previous_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -896,6 +898,136 @@ func (x *BackupStatus) GetLateRoundMs() int64 {
 	return 0
 }
 
+func (x *BackupStatus) GetPreviousRound() *BackupRound {
+	if x != nil {
+		return x.PreviousRound
+	}
+	return nil
+}
+
+// BackupRound is a round that a node has stored.
+type BackupRound struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	EndedAgeMs    int64                  `protobuf:"varint,2,opt,name=ended_age_ms,json=endedAgeMs,proto3" json:"ended_age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupRound) Reset() {
+	*x = BackupRound{}
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupRound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupRound) ProtoMessage() {}
+
+func (x *BackupRound) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupRound.ProtoReflect.Descriptor instead.
+func (*BackupRound) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *BackupRound) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *BackupRound) GetEndedAgeMs() int64 {
+	if x != nil {
+		return x.EndedAgeMs
+	}
+	return 0
+}
+
+// RoundListing names the nodes of which one node has found a round between two times in its store.
+type RoundListing struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	After  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
+	Before *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"`
+	// The time since the listing began.
+	AgeMs         int64   `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	Writers       []int32 `protobuf:"varint,4,rep,packed,name=writers,proto3" json:"writers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoundListing) Reset() {
+	*x = RoundListing{}
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoundListing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoundListing) ProtoMessage() {}
+
+func (x *RoundListing) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoundListing.ProtoReflect.Descriptor instead.
+func (*RoundListing) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RoundListing) GetAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *RoundListing) GetBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *RoundListing) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *RoundListing) GetWriters() []int32 {
+	if x != nil {
+		return x.Writers
+	}
+	return nil
+}
+
 // RestorePointStatus describes the newest time to which the whole cluster can be restored.
 type RestorePointStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -903,14 +1035,15 @@ type RestorePointStatus struct {
 	// The age beyond which restore_point_late is reported.
 	MaxAgeMs int64 `protobuf:"varint,2,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
 	// Why there is no later restore point.
-	Cause         *string `protobuf:"bytes,3,opt,name=cause,proto3,oneof" json:"cause,omitempty"`
+	Cause         *string       `protobuf:"bytes,3,opt,name=cause,proto3,oneof" json:"cause,omitempty"`
+	Listing       *RoundListing `protobuf:"bytes,4,opt,name=listing,proto3" json:"listing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestorePointStatus) Reset() {
 	*x = RestorePointStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1055,7 @@ func (x *RestorePointStatus) String() string {
 func (*RestorePointStatus) ProtoMessage() {}
 
 func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1068,7 @@ func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePointStatus.ProtoReflect.Descriptor instead.
 func (*RestorePointStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RestorePointStatus) GetAgeMs() int64 {
@@ -959,6 +1092,13 @@ func (x *RestorePointStatus) GetCause() string {
 	return ""
 }
 
+func (x *RestorePointStatus) GetListing() *RoundListing {
+	if x != nil {
+		return x.Listing
+	}
+	return nil
+}
+
 // TieringStatus covers the tiered partitions that a node leads.
 type TieringStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -973,7 +1113,7 @@ type TieringStatus struct {
 
 func (x *TieringStatus) Reset() {
 	*x = TieringStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -985,7 +1125,7 @@ func (x *TieringStatus) String() string {
 func (*TieringStatus) ProtoMessage() {}
 
 func (x *TieringStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -998,7 +1138,7 @@ func (x *TieringStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringStatus.ProtoReflect.Descriptor instead.
 func (*TieringStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TieringStatus) GetRemoteBytes() int64 {
@@ -1040,7 +1180,7 @@ type CheckRestartRequest struct {
 
 func (x *CheckRestartRequest) Reset() {
 	*x = CheckRestartRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1192,7 @@ func (x *CheckRestartRequest) String() string {
 func (*CheckRestartRequest) ProtoMessage() {}
 
 func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1205,7 @@ func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartRequest.ProtoReflect.Descriptor instead.
 func (*CheckRestartRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CheckRestartRequest) GetNode() int32 {
@@ -1098,7 +1238,7 @@ type CheckRestartResponse struct {
 
 func (x *CheckRestartResponse) Reset() {
 	*x = CheckRestartResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1250,7 @@ func (x *CheckRestartResponse) String() string {
 func (*CheckRestartResponse) ProtoMessage() {}
 
 func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1263,7 @@ func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartResponse.ProtoReflect.Descriptor instead.
 func (*CheckRestartResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CheckRestartResponse) GetNode() int32 {
@@ -1169,7 +1309,7 @@ type ListLinksRequest struct {
 
 func (x *ListLinksRequest) Reset() {
 	*x = ListLinksRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[14]
+	mi := &file_streambus_v1_health_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1321,7 @@ func (x *ListLinksRequest) String() string {
 func (*ListLinksRequest) ProtoMessage() {}
 
 func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[14]
+	mi := &file_streambus_v1_health_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1334,7 @@ func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksRequest.ProtoReflect.Descriptor instead.
 func (*ListLinksRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{16}
 }
 
 type ListLinksResponse struct {
@@ -1206,7 +1346,7 @@ type ListLinksResponse struct {
 
 func (x *ListLinksResponse) Reset() {
 	*x = ListLinksResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[15]
+	mi := &file_streambus_v1_health_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1358,7 @@ func (x *ListLinksResponse) String() string {
 func (*ListLinksResponse) ProtoMessage() {}
 
 func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[15]
+	mi := &file_streambus_v1_health_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1371,7 @@ func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksResponse.ProtoReflect.Descriptor instead.
 func (*ListLinksResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListLinksResponse) GetLinks() []*Link {
@@ -1269,7 +1409,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_streambus_v1_health_proto_msgTypes[16]
+	mi := &file_streambus_v1_health_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1421,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[16]
+	mi := &file_streambus_v1_health_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1434,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Link) GetName() string {
@@ -1475,7 +1615,7 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x13ListenerCertificate\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xce\x02\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x90\x03\n" +
 	"\fBackupStatus\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12=\n" +
@@ -1484,13 +1624,24 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tH\x00R\x05error\x88\x01\x01\x12E\n" +
 	"\rrestore_point\x18\x05 \x01(\v2 .streambus.v1.RestorePointStatusR\frestorePoint\x127\n" +
 	"\tlost_from\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostFrom\x12\"\n" +
-	"\rlate_round_ms\x18\a \x01(\x03R\vlateRoundMsB\b\n" +
-	"\x06_error\"n\n" +
+	"\rlate_round_ms\x18\a \x01(\x03R\vlateRoundMs\x12@\n" +
+	"\x0eprevious_round\x18\b \x01(\v2\x19.streambus.v1.BackupRoundR\rpreviousRoundB\b\n" +
+	"\x06_error\"[\n" +
+	"\vBackupRound\x12*\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12 \n" +
+	"\fended_age_ms\x18\x02 \x01(\x03R\n" +
+	"endedAgeMs\"\xa5\x01\n" +
+	"\fRoundListing\x120\n" +
+	"\x05after\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05after\x122\n" +
+	"\x06before\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x18\n" +
+	"\awriters\x18\x04 \x03(\x05R\awriters\"\xa4\x01\n" +
 	"\x12RestorePointStatus\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x1c\n" +
 	"\n" +
 	"max_age_ms\x18\x02 \x01(\x03R\bmaxAgeMs\x12\x19\n" +
-	"\x05cause\x18\x03 \x01(\tH\x00R\x05cause\x88\x01\x01B\b\n" +
+	"\x05cause\x18\x03 \x01(\tH\x00R\x05cause\x88\x01\x01\x124\n" +
+	"\alisting\x18\x04 \x01(\v2\x1a.streambus.v1.RoundListingR\alistingB\b\n" +
 	"\x06_cause\"\xad\x01\n" +
 	"\rTieringStatus\x12!\n" +
 	"\fremote_bytes\x18\x01 \x01(\x03R\vremoteBytes\x12%\n" +
@@ -1547,7 +1698,7 @@ func file_streambus_v1_health_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_health_proto_rawDescData
 }
 
-var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_streambus_v1_health_proto_goTypes = []any{
 	(*GetHealthRequest)(nil),      // 0: streambus.v1.GetHealthRequest
 	(*GetHealthResponse)(nil),     // 1: streambus.v1.GetHealthResponse
@@ -1559,45 +1710,52 @@ var file_streambus_v1_health_proto_goTypes = []any{
 	(*Disk)(nil),                  // 7: streambus.v1.Disk
 	(*ListenerCertificate)(nil),   // 8: streambus.v1.ListenerCertificate
 	(*BackupStatus)(nil),          // 9: streambus.v1.BackupStatus
-	(*RestorePointStatus)(nil),    // 10: streambus.v1.RestorePointStatus
-	(*TieringStatus)(nil),         // 11: streambus.v1.TieringStatus
-	(*CheckRestartRequest)(nil),   // 12: streambus.v1.CheckRestartRequest
-	(*CheckRestartResponse)(nil),  // 13: streambus.v1.CheckRestartResponse
-	(*ListLinksRequest)(nil),      // 14: streambus.v1.ListLinksRequest
-	(*ListLinksResponse)(nil),     // 15: streambus.v1.ListLinksResponse
-	(*Link)(nil),                  // 16: streambus.v1.Link
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*BackupRound)(nil),           // 10: streambus.v1.BackupRound
+	(*RoundListing)(nil),          // 11: streambus.v1.RoundListing
+	(*RestorePointStatus)(nil),    // 12: streambus.v1.RestorePointStatus
+	(*TieringStatus)(nil),         // 13: streambus.v1.TieringStatus
+	(*CheckRestartRequest)(nil),   // 14: streambus.v1.CheckRestartRequest
+	(*CheckRestartResponse)(nil),  // 15: streambus.v1.CheckRestartResponse
+	(*ListLinksRequest)(nil),      // 16: streambus.v1.ListLinksRequest
+	(*ListLinksResponse)(nil),     // 17: streambus.v1.ListLinksResponse
+	(*Link)(nil),                  // 18: streambus.v1.Link
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
 }
 var file_streambus_v1_health_proto_depIdxs = []int32{
-	17, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
+	19, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
 	3,  // 1: streambus.v1.GetHealthResponse.findings:type_name -> streambus.v1.HealthFinding
 	5,  // 2: streambus.v1.GetHealthResponse.nodes:type_name -> streambus.v1.NodeHealth
 	2,  // 3: streambus.v1.GetHealthResponse.verifications:type_name -> streambus.v1.Verification
-	17, // 4: streambus.v1.Verification.last_run:type_name -> google.protobuf.Timestamp
+	19, // 4: streambus.v1.Verification.last_run:type_name -> google.protobuf.Timestamp
 	4,  // 5: streambus.v1.HealthFinding.objects:type_name -> streambus.v1.HealthObject
-	17, // 6: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
+	19, // 6: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 7: streambus.v1.NodeHealth.disks:type_name -> streambus.v1.Disk
 	8,  // 8: streambus.v1.NodeHealth.certificates:type_name -> streambus.v1.ListenerCertificate
 	9,  // 9: streambus.v1.NodeHealth.backup:type_name -> streambus.v1.BackupStatus
-	11, // 10: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
+	13, // 10: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
 	6,  // 11: streambus.v1.NodeHealth.sync_wait:type_name -> streambus.v1.SyncWait
-	17, // 12: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
-	17, // 13: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
-	10, // 14: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
-	17, // 15: streambus.v1.BackupStatus.lost_from:type_name -> google.protobuf.Timestamp
-	3,  // 16: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
-	16, // 17: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
-	0,  // 18: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
-	12, // 19: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
-	14, // 20: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
-	1,  // 21: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
-	13, // 22: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
-	15, // 23: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
-	21, // [21:24] is the sub-list for method output_type
-	18, // [18:21] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	19, // 12: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
+	19, // 13: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
+	12, // 14: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
+	19, // 15: streambus.v1.BackupStatus.lost_from:type_name -> google.protobuf.Timestamp
+	10, // 16: streambus.v1.BackupStatus.previous_round:type_name -> streambus.v1.BackupRound
+	19, // 17: streambus.v1.BackupRound.at:type_name -> google.protobuf.Timestamp
+	19, // 18: streambus.v1.RoundListing.after:type_name -> google.protobuf.Timestamp
+	19, // 19: streambus.v1.RoundListing.before:type_name -> google.protobuf.Timestamp
+	11, // 20: streambus.v1.RestorePointStatus.listing:type_name -> streambus.v1.RoundListing
+	3,  // 21: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
+	18, // 22: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
+	0,  // 23: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
+	14, // 24: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
+	16, // 25: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
+	1,  // 26: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
+	15, // 27: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
+	17, // 28: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
+	26, // [26:29] is the sub-list for method output_type
+	23, // [23:26] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_health_proto_init() }
@@ -1610,14 +1768,14 @@ func file_streambus_v1_health_proto_init() {
 	file_streambus_v1_health_proto_msgTypes[5].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[7].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[9].OneofWrappers = []any{}
-	file_streambus_v1_health_proto_msgTypes[10].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_health_proto_rawDesc), len(file_streambus_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
